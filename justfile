@@ -14,7 +14,7 @@ test:
 test-all dir="target/venv": test
     scripts/with-minio.sh scripts/test-ignored.sh {{dir}}
 
-# What takes too long for every change: chaos and simulation with new seeds (or from this one on), and valgrind
+# What takes too long for every change: chaos and simulation with new seeds (or from this one on), and the slow checks
 soak seed="":
     scripts/with-minio.sh scripts/soak.sh {{seed}}
 
@@ -29,6 +29,7 @@ lint:
     scripts/same-features.sh
     scripts/lint-rust.sh
     scripts/lint-python.sh target/venv
+    scripts/figures.py --check
 
 # Format the code
 fmt:
@@ -43,11 +44,6 @@ bench commit_ms="1000" *flags="":
 smoke:
     cargo run --release -- bench --s3-backend embedded --range-start 1000 --range-end 3000 --range-step 1000 --seconds-to-stream 10
 
-# Prove the measuring: add 200 ms to each commit of the embedded store and look where they come out
-calibrate *flags="":
-    cargo build --release
-    scripts/calibrate.py {{flags}}
-
 # What a message costs each role in instructions and allocations (valgrind); --save compares later runs with this one
 bench-code *flags="":
     cargo build --release --config profile.release.package.s3mq.strip=false
@@ -61,20 +57,10 @@ bench-hot *flags="":
 fuzz target="all" seconds="60":
     scripts/fuzz.sh {{target}} {{seconds}}
 
-# Measure the figures of the manual on an idle machine (20 minutes), or only these parts
-figures *parts="":
-    cargo build --release -p s3mq -p s3mq-layers --features s3mq/kafka
-    python=$(scripts/python-env.sh target/venv playwright==1.66.1 axe-playwright-python==0.1.8) && "$python" scripts/figures.py {{parts}}
-
 # A short bench on a MinIO of its own, of 1 or 4 nodes; needs `minio` or `micromamba`
 smoke-minio nodes="1":
     cargo build --release
     scripts/with-minio.sh --nodes {{nodes}} cargo run --release -- bench --range-start 1000 --range-end 3000 --range-step 1000 --seconds-to-stream 10
-
-# How close latency is to the floor of a MinIO of one node and of four (a quarter of an hour); rewrites benches/results/floor.json and docs/minio.md
-floor *flags="":
-    cargo build --release
-    scripts/floor.py {{flags}}
 
 # Messages through a store that misbehaves while processes are killed; proves that none is lost or doubled. --subscriptions, --together
 chaos *flags="":
@@ -98,10 +84,6 @@ spark: build
 test-kafka:
     python=$(scripts/python-env.sh target/venv) && S3MQ_TEST_PYTHON=$python scripts/with-kafka.sh cargo test --release --features kafka --test kafka -- --include-ignored
 
-# Eight workers with skewed clocks against a local bench; rewrites benches/results/fleet.json and docs/fleet.md
-fleet *flags="": build
-    scripts/fleet.py {{flags}}
-
 # Apply deploy/kubernetes to a real API server, and run its Pods as local processes; needs etcd and Kubernetes' servers
 kubernetes: build
     scripts/with-minio.sh scripts/kubernetes.py
@@ -110,30 +92,42 @@ kubernetes: build
 docs:
     RUSTDOCFLAGS="-D warnings" cargo doc --release --no-deps
 
-# What the queue costs over plain requests, on the store that the environment names; rewrites benches/results/layers.json and docs/layers.md
+# Measure the figures of the manual on an idle machine, or only some parts, and rewrite their pages; see --help
+figures *parts="":
+    python=$(scripts/python-env.sh target/venv playwright==1.66.1 axe-playwright-python==0.1.8) && "$python" scripts/figures.py {{parts}}
+
+# What the queue costs over plain requests, on the store that the environment names; rewrites docs/layers.md
 layers *flags="":
-    RUSTFLAGS= cargo run --release -p s3mq-layers -- --page docs/layers.md {{flags}}
+    RUSTFLAGS= cargo run --release --config benches/layers/optimized.toml -p s3mq-layers -- --page docs/layers.md {{flags}}
 
-# Measure what s3mq promises of itself (a quarter of an hour); rewrites benches/results/targets.json and docs/targets.md
+# Latency against the round trips of MinIO; --beside BINARY lets another build take turns
+floor *flags="":
+    scripts/figures.py floor {{flags}}
+
+# Add 200 ms to each commit, and look where they show
+calibrate *flags="":
+    scripts/figures.py calibration {{flags}}
+
+# Workers with skewed clocks against a local bench
+fleet *flags="":
+    scripts/figures.py fleet {{flags}}
+
+# s3mq against its own targets
 targets *flags="":
-    cargo build --release
-    scripts/targets.py {{flags}}
+    scripts/figures.py targets {{flags}}
 
-# What several producers on one table cost each other, with SeaweedFS too where its variables are set (ten minutes); rewrites benches/results/many.json and docs/many.md
+# What several producers on one table cost each other
 many *flags="":
-    cargo build --release
-    scripts/many.py {{flags}}
+    scripts/figures.py many {{flags}}
 
-# What subscriptions cost, and how fair and how quick they are (six minutes); rewrites benches/results/subscriptions.json and docs/measurements.md
+# Latency, cost and fairness of subscriptions
 subscriptions *flags="":
-    cargo build --release
-    scripts/subscriptions.py {{flags}}
+    scripts/figures.py subscriptions {{flags}}
 
-# What a table of a million versions costs, as it is, compacted, and expired (up to half an hour, 5 GB of memory); rewrites benches/results/old-table.json and docs/retention.md
+# What an old table costs
 old-table *flags="":
-    cargo build --release
-    scripts/old_table.py {{flags}}
+    scripts/figures.py old-table {{flags}}
 
 # Speed and memory of `send` and `receive`
-messages *flags="": build
-    scripts/messages.py {{flags}}
+messages *flags="":
+    scripts/figures.py messages {{flags}}

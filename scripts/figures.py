@@ -1,270 +1,220 @@
 #!/usr/bin/env python3
-"""Measures the figures of the manual with one build, and writes them between the markers of its pages.
+"""Measures the figures of the manual, stores them in benches/results, and writes them between the markers of its pages.
 
-Wants an idle machine, a binary with the feature `kafka`, and `s3mq-layers` beside it. Starts its own servers. A part that
-fails doesn't stop the others; the exit code is then 1. docs/measurements.md has the method.
+Wants an idle machine, and starts its own servers. A part that fails doesn't stop the others; the exit code is then 1.
+docs/measurements.md has the method.
 """
 
 import argparse
 import json
 import os
+import platform
 import re
-import shlex
-import shutil
-import signal
 import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterable
-from dataclasses import dataclass
+from collections.abc import Callable
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from built import ROOT, add_binary_option
-from targets import machine
+from benchmarks import (
+    beside_kafka,
+    calibration,
+    fleet,
+    floor,
+    kafka,
+    many,
+    messages,
+    old_table,
+    small,
+    subscriptions,
+    targets,
+)
+from benchmarks.run import KAFKA, MINIO, ROOT, Json, Run, check, output, within
+from built import program, target_directory
 
+RESULTS = ROOT / "benches" / "results"
+MEASUREMENTS = "docs/measurements.md"
 END = "<!-- end -->"
-REFERENCE = ROOT / "benchmark-results" / "reference"
-SIDES = {"delta": "MinIO", "kafka": "Kafka"}
-WORKLOAD = "--transport delta,kafka --message-size 100B --commit-interval 100ms --slo 'p99<500ms'"
-PART_TIMEOUT_SECONDS = 360
-SEAWEEDFS_PORT = "8343"
 # These would choose another store or change an option.
 AMBIENT = ("S3MQ_", "MINIO_S3_", "AWS_", "COLUMNS")
 
 
-def output(*command: str | Path, cwd: str | Path = ROOT, exits: tuple[int, ...] = (0,)) -> str:
-    done = subprocess.run(command, cwd=cwd, stdout=subprocess.PIPE, text=True, check=False)
-    if done.returncode not in exits:
-        sys.exit(f"{done.stdout}exit code {done.returncode} of: {shlex.join(map(str, command))}")
-    return done.stdout.strip()
-
-
-def write(page: str, part: str, *paragraphs: str) -> None:
-    begin, text = f"<!-- begin: written by `just figures {part}` -->", "\n\n".join(paragraphs)
-    print(text, flush=True)
-    head, rest = (ROOT / page).read_text().split(begin)
-    (ROOT / page).write_text(f"{head}{begin}\n\n{text}\n\n{END}{rest.split(END, 1)[1]}")
-
-
-def table(columns: list[str], rows: Iterable[list[str]]) -> str:
-    return "\n".join(f"| {' | '.join(cells)} |" for cells in [columns, ["---"] * len(columns), *rows])
-
-
-def shown(arguments: str) -> str:
-    lines = re.findall(r"(\S.{0,105})(?: (?=--)|$)", f"s3mq {arguments}")
-    return "```sh\n" + " \\\n  ".join(lines) + "\n```"
-
-
-def read(directory: Path, rate: float) -> Any:
-    return json.loads((directory / f"{rate:.0f}.json").read_text())
-
-
-def latencies(result: Any) -> list[str]:
-    return [f"{result['consumer']['latency'][name] / 1e3:,.1f}" for name in ("p50_us", "p99_us")]
-
-
-def verdict(result: Any) -> str:
-    return f"{result['verdict']['outcome']}{' (harness-bound)' if result['verdict']['harness_bound'] else ''}"
-
-
 @dataclass(frozen=True)
-class Run:
-    binary: Path
-    is_smoke: bool
-    scratch: Path
-
-    def size(self, full: str, smoke: str) -> str:
-        return smoke if self.is_smoke else full
-
-    def s3mq(self, arguments: str) -> str:
-        # A missed objective (4) is a result.
-        return output(self.binary, *shlex.split(arguments), cwd=self.scratch, exits=(0, 4))
-
-    def script(self, name: str, arguments: str, exits: tuple[int, ...] = (0,)) -> str:
-        script = ROOT / "scripts" / name
-        return output(sys.executable, script, f"--binary={self.binary}", *shlex.split(arguments), exits=exits)
-
-    def origin(self) -> str:
-        return f"Measured on {machine()}, with {self.s3mq('--version')}."
-
-    def warm_broker(self) -> None:
-        """Lets the JVM compile the broker's code before anything counts."""
-        os.environ["S3MQ_KAFKA_BOOTSTRAP"] = os.environ["KAFKA_BOOTSTRAP"]
-        work = self.size("--rate 20k --duration 20s", "--rate 1k --duration 1s")
-        self.s3mq(f"bench --transport kafka --kafka-config linger.ms=0 {work} --output-dir warm-up")
-
-
-def sample(run: Run) -> None:
-    rates = "--range-start 1000 --range-end 3000 --range-step 1000"
-    _progress, answer, rows, *_ = run.s3mq(f"bench {rates} --seconds-to-stream {run.size('10', '1')}").split("\n\n")
-    write("README.md", "sample", f"```\n{answer}\n\n{rows}\n```", run.origin())
-
-
-def headline(run: Run) -> None:
-    run.warm_broker()
-    rates = range(2_000, 4_001, 2_000) if run.is_smoke else range(10_000, 250_001, 120_000)
-    arguments = f"bench {WORKLOAD} --range-start {rates[0]} --range-end {rates[-1]} --range-step {rates.step}"
-    arguments += f" --duration {run.size('10s', '2s')} --retention 1d --broker-cost-per-month 400"
-    print(run.s3mq(arguments))
-    directory, rows = run.scratch / "benchmark-results", []
-    for rate in (rates[0], rates[-1]):
-        for side, name in SIDES.items():
-            result = read(directory / side, rate)["result"]
-            rows.append([name, f"{rate:,}", *latencies(result), verdict(result)])
-    minio = output(output(ROOT / "scripts" / "program.sh", "minio"), "--version").split()[2]
-    java = Path(os.environ["S3MQ_TEST_KAFKA"], "java")
-    kafka = output(java, "org.apache.kafka.tools.TopicCommand", "--version").split()[0]
-    write("README.md", "headline", run.origin(), table(["", "messages/s", "p50 ms", "p99 ms", "verdict"], rows))
-    write("docs/measurements.md", "headline", f"With MinIO {minio} and Kafka {kafka}:", shown(arguments))
-    shutil.rmtree(REFERENCE, ignore_errors=True)
-    shutil.copytree(directory, REFERENCE, ignore=shutil.ignore_patterns(".*", "*.html"))
-
-
-def capacity(run: Run) -> None:
-    run.warm_broker()
-    # Short intervals give the verdict enough points to see a backlog grow in a short run.
-    arguments = f"capacity {WORKLOAD} --interval-seconds 0.2 "
-    arguments += run.size("--duration 3s --max-seconds 150", "--duration 2s --max-rate 1k")
-    lines = [json.loads(line) for line in run.s3mq(f"{arguments} --json").splitlines()]
-    capacities, rows = {line["transport"]: line for line in lines if "is_confirmed" in line}, []
-    for side, name in SIDES.items():
-        if not (found := capacities.get(side)):
-            rows.append([name, "none", "", "", ""])
-            continue
-        directory = run.scratch / "capacity-results" / side
-        rate = f"{found['rate']:,.0f}{'' if found['is_confirmed'] else ', not confirmed by a longer run'}"
-        above = "none"
-        if found["missed"]:
-            missed = read(directory, found["missed"])["result"]
-            above = f"{found['missed']:,.0f}: {verdict(missed)}, p99 {latencies(missed)[1]} ms"
-        rows.append([name, rate, *latencies(read(directory, found["rate"])["result"]), above])
-    columns = ["", "capacity with p99 < 500 ms, messages/s", "p50 ms", "p99 ms", "lowest rate that failed"]
-    write("README.md", "capacity", table(columns, rows))
-    write("docs/measurements.md", "capacity", shown(arguments), run.origin())
-
-
-def messages(run: Run) -> None:
-    arguments = run.size("--lines 1000000 4000000 --runs 3", "--lines 10000 --runs 1")
-    rows = run.script("messages.py", arguments)
-    write("docs/measurements.md", "messages", f"`scripts/messages.py {arguments}`. {run.origin()}", rows)
-
-
-def calibration(run: Run) -> None:
-    arguments = run.size("--seconds 4 --repeats 2", "--seconds 2 --repeats 1")
-    rows = run.script("calibrate.py", arguments, exits=(0, 1))
-    if not rows:
-        sys.exit("calibrate.py measured nothing")
-    write("docs/calibration.md", "calibration", f"`just calibrate {arguments}`. {run.origin()}", f"```\n{rows}\n```")
-    sys.exit("FAIL" in rows)
-
-
-def layers(run: Run) -> None:
-    """On SeaweedFS: the readers poll every millisecond, so on MinIO they would measure its key lock."""
-    arguments = run.size("--seconds 1", "--seconds 0.1 --rounds 1 --batch-messages 1000")
-    directory = ROOT / "target" / "seaweedfs"
-    exports = output(ROOT / "scripts" / "start-seaweedfs.sh", directory, SEAWEEDFS_PORT)
-    os.environ.update(re.findall(r"(\w+)=(\S+)", exports))
-    try:
-        print(output(run.binary.with_name("s3mq-layers"), "--quiet", "--page=docs/layers.md", *arguments.split()))
-    finally:
-        os.kill(int(os.environ["S3MQ_SEAWEEDFS_PID"]), signal.SIGKILL)
-        shutil.rmtree(directory / "data", ignore_errors=True)
-
-
-def targets(run: Run) -> None:
-    # It would keep the rows of other builds.
-    (ROOT / "benches" / "results" / "targets.json").unlink(missing_ok=True)
-    rows = "floor-100-embedded floor-5-embedded rate-embedded large-messages memory polling-embedded"
-    run.script("targets.py", run.size(f"--seconds 6 --only {rows}", "--seconds 2 --only floor-100-embedded"))
-
-
-def models(run: Run) -> None:
-    arguments, rows = f"bench --rate 10k --duration {run.size('10s', '1s')} --commit-interval 100ms --store-model", []
-    for model in ("s3-standard", "s3-express", "minio-lan"):
-        run.s3mq(f"{arguments} {model}")
-        result = read(run.scratch / "benchmark-results", 10_000)["result"]
-        means = {stage["stage"]: f"{stage['mean_us'] / 1e3:.1f}" for stage in result["consumer"]["stages"]}
-        rows.append([f"`{model}`", *latencies(result), means["stored"], means["discovered"], means["fetched"]])
-    columns = ["model", "p50 ms", "p99 ms", "mean ms of `stored`", "of `discovered`", "of `fetched`"]
-    write("docs/store-models.md", "models", shown(f"{arguments} MODEL"), run.origin(), table(columns, rows))
-
-
-def script(name: str, full: str, smoke: str | None = None) -> Callable[[Run], None]:
-    """A script that writes its page itself."""
-    return lambda run: print(run.script(name, run.size(full, smoke or full)))
+class Part:
+    measure: Callable[[Run], Json]
+    # What each page shows of the stored figures.
+    pages: dict[str, Callable[[Json], list[str]]]
+    # Each setting is also an option.
+    settings: dict[str, Any] = field(default_factory=dict)
+    smoke: dict[str, Any] = field(default_factory=dict)
+    servers: tuple[str, ...] = ()
 
 
 # The most important first.
-PARTS: dict[str, Callable[[Run], None]] = {
-    "headline": headline,
-    "picture": script("browser.py", "--screenshot docs/report.png benchmark-results/reference"),
-    "sample": sample,
-    "capacity": capacity,
-    "messages": messages,
-    # Its freezes and delays have no short form.
-    "kafka": script("kafka_calibration.py", "", "--help"),
-    "fleet": script("fleet.py", "", "--small"),
-    "layers": layers,
-    "calibration": calibration,
-    "targets": targets,
-    "floor": script("floor.py", "--seconds 5 --runs 1", "--seconds 1 --runs 1 --nodes 1"),
-    "models": models,
-    "many": script("many.py", "--seconds 6 --max-producers 16", "--seconds 2 --max-producers 1"),
-    "old-table": script("old_table.py", "--versions 20000 --seconds 4", "--versions 20 --seconds 2"),
-    "subscriptions": script("subscriptions.py", "--seconds 6 --rounds 1", "--seconds 2 --rounds 1"),
+PARTS = {
+    "headline": Part(
+        beside_kafka.headline,
+        {"README.md": beside_kafka.render_headline, MEASUREMENTS: beside_kafka.render_command},
+        {"seconds": 10},
+        servers=(MINIO, KAFKA),
+    ),
+    "picture": Part(small.picture, {}),
+    "sample": Part(small.sample, {"README.md": small.render_sample}, {"seconds": 10}),
+    "floor": Part(
+        floor.measure,
+        {"docs/minio.md": floor.render},
+        {"seconds": 5, "runs": 1, "nodes": [1, 4], "beside": ""},
+        {"nodes": [1]},
+    ),
+    "messages": Part(
+        messages.measure,
+        {MEASUREMENTS: messages.render},
+        {"lines": [1_000_000, 4_000_000], "runs": 3},
+        {"lines": [10_000]},
+    ),
+    "kafka": Part(kafka.measure, {"docs/kafka.md": kafka.render}, {"runs": 3}, servers=(KAFKA,)),
+    "fleet": Part(fleet.measure, {"docs/fleet.md": fleet.render}, {"seconds": 10, "runs": 3}, {"seconds": 3}),
+    "layers": Part(small.layers, {}, {"seconds": 1}),
+    "calibration": Part(calibration.measure, {MEASUREMENTS: calibration.render}, {"seconds": 4, "repeats": 2}),
+    "targets": Part(
+        targets.measure,
+        {MEASUREMENTS: targets.render},
+        {"seconds": 6, "only": [*targets.EMBEDDED]},
+        {"only": ["floor-100-embedded"]},
+    ),
+    "models": Part(small.models, {"docs/store-models.md": small.render_models}, {"seconds": 10}),
+    "many": Part(
+        many.measure,
+        {"docs/many.md": many.render},
+        {"seconds": 6, "max_producers": 16, "seaweedfs": False},
+        {"max_producers": 1},
+    ),
+    "old-table": Part(
+        old_table.measure, {"docs/retention.md": old_table.render}, {"seconds": 4, "versions": 20_000}, {"versions": 20}
+    ),
+    "subscriptions": Part(subscriptions.measure, {MEASUREMENTS: subscriptions.render}, {"seconds": 6, "rounds": 1}),
+    "capacity": Part(
+        beside_kafka.capacity, {MEASUREMENTS: beside_kafka.render_capacity}, {"seconds": 10}, servers=(MINIO, KAFKA)
+    ),
 }
-SERVERS = {"headline": ("minio", "kafka"), "capacity": ("minio", "kafka")}
+SMOKE = {"seconds": 2, "runs": 1, "repeats": 1}
 
 
-def copy_for_smoke() -> Path:
-    """Scripts write the pages beside them, so copies of them leave the manual alone."""
-    root: Path = ROOT / "target" / "figures-smoke"
-    for directory in ("scripts", "docs", "benches/results"):
-        shutil.copytree(ROOT / directory, root / directory, dirs_exist_ok=True)
-    shutil.copy(ROOT / "README.md", root)
-    return root
+def rewritten(name: str) -> dict[Path, str]:
+    """The pages of a part, as its stored figures make them. Without any, nothing stands between its markers."""
+    stored, begin = RESULTS / f"{name}.json", f"<!-- begin: written by `just figures {name}` -->"
+    pages = {}
+    for page, render in PARTS[name].pages.items():
+        head, found, rest = (ROOT / page).read_text().partition(begin)
+        check(found and END in rest, f"{page} lacks the lines {begin} and {END}")
+        block = "\n\n".join([begin, *render(json.loads(stored.read_text())), ""]) if stored.exists() else f"{begin}\n"
+        pages[ROOT / page] = head + block + rest[rest.index(END) :]
+    return pages
 
 
-def run_part(root: Path, part: str, flags: list[str]) -> str:
-    """Runs a part beside its servers, in a process group of its own. Returns how it ended."""
-    servers = [f"scripts/with-{server}.sh" for server in SERVERS.get(part, ())]
-    command = [*servers, sys.executable, "scripts/figures.py", "--inside", *flags, part]
-    environment = {name: value for name, value in os.environ.items() if not name.startswith(AMBIENT)}
-    with subprocess.Popen(command, cwd=root, env=environment, start_new_session=True) as process:
+def write(name: str) -> None:
+    for page, text in rewritten(name).items():
+        page.write_text(text)
+
+
+def machine() -> str:
+    cpu = re.search(r"model name\s*:\s*(.+)", Path("/proc/cpuinfo").read_text()) if sys.platform == "linux" else None
+    return f"{os.cpu_count()} processors ({cpu[1] if cpu else platform.processor()}), {platform.system()} {platform.release()}"
+
+
+def build(names: list[str]) -> Path:
+    cargo = ["cargo", "build", "--release"]
+    output(*cargo, *(["--features=kafka"] if any(KAFKA in PARTS[name].servers for name in names) else []))
+    if "layers" in names:
+        output(*cargo, "--package=s3mq-layers", "--config=benches/layers/optimized.toml")
+    return Path(target_directory(), "release", "s3mq")
+
+
+def measure(name: str, binary: Path, options: argparse.Namespace) -> bool:
+    """Runs a part beside its servers, and keeps its figures. Returns whether all went well."""
+    part = PARTS[name]
+    changes = (SMOKE | part.smoke if options.smoke else {}) | vars(options)
+    settings = {key: changes.get(key, value) for key, value in part.settings.items()}
+    is_dry = options.dry or options.smoke or "beside" in options
+    with tempfile.TemporaryDirectory() as scratch:
         try:
-            return "FAILED" if process.wait(PART_TIMEOUT_SECONDS) else "ok"
-        except subprocess.TimeoutExpired:
-            return "TIMED OUT"
-        finally:
-            if process.poll() is None:
-                os.killpg(process.pid, signal.SIGTERM)
+            figures = within(part.servers, part.measure, Run(binary, Path(scratch), settings, options.smoke, is_dry))
+        except subprocess.CalledProcessError:
+            return False
+    if figures is None:
+        return True
+    text = json.dumps({"machine": machine(), "version": output(binary, "--version")} | settings | figures, indent=2)
+    if not is_dry:
+        (RESULTS / f"{name}.json").write_text(f"{text}\n")
+        write(name)
+    for render in part.pages.values():
+        print(*render(json.loads(text)), sep="\n\n", flush=True)
+    return not figures.get("failed")
+
+
+def positive(text: str) -> int:
+    if not text.isdigit() or not int(text):
+        raise argparse.ArgumentTypeError(f"{text} is no whole number above 0")
+    return int(text)
+
+
+def parse() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    add = parser.add_argument
+    add("parts", nargs="*", metavar="PART", help=f"{', '.join(PARTS)} [default: all, in this order]")
+    add("--binary", type=program, help="the s3mq to measure [default: builds the checkout]")
+    add("--dry", action="store_true", help="print the figures, and change no file")
+    add("--smoke", "--small", action="store_true", help="the same with very short runs, to see that the parts work")
+    add("--stored", action="store_true", help="measure nothing: write the pages from benches/results")
+    add("--check", action="store_true", help="measure nothing: fail if a page differs from benches/results")
+    add("--minutes", type=float, default=float("inf"), help="begin no part after this time")
+    add("--beside", type=lambda path: os.path.abspath(program(path)), default=argparse.SUPPRESS, metavar="BINARY",
+        help="of floor: another s3mq that takes turns with the first; changes no file")  # fmt: skip
+    settings = {key: value for part in PARTS.values() for key, value in part.settings.items()}
+    for key, value in settings.items():
+        one = value[0] if isinstance(value, list) else value
+        kind: dict[str, Any] = {
+            "type": positive if isinstance(one, int) else str,
+            "nargs": None if one is value else "+",
+        }
+        users = ", ".join(f"{name}: {part.settings[key]}" for name, part in PARTS.items() if key in part.settings)
+        if key != "beside":
+            kind = {"action": "store_true"} if isinstance(one, bool) else kind
+            add(f"--{key.replace('_', '-')}", default=argparse.SUPPRESS, help=f"[{users}]", **kind)
+    options = parser.parse_args()
+    options.parts = options.parts or list(PARTS)
+    if unknown := [name for name in options.parts if name not in PARTS]:
+        parser.error(f"there is no part {unknown[0]}; choose from {', '.join(PARTS)}")
+    for key in settings:
+        if key in options and not any(key in PARTS[name].settings for name in options.parts):
+            parser.error(f"--{key.replace('_', '-')} is no setting of {', '.join(options.parts)}")
+    return options
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    add_binary_option(parser)
-    parser.add_argument("parts", nargs="*", metavar="PART", help=f"{', '.join(PARTS)} [default: all, in this order]")
-    parser.add_argument("--smoke", action="store_true", help="very short runs, written to target/figures-smoke")
-    parser.add_argument("--minutes", type=float, default=float("inf"), help="begin no part after this time")
-    parser.add_argument("--inside", action="store_true", help=argparse.SUPPRESS)
-    arguments = parser.parse_args()
-    binary, parts = Path(arguments.binary).resolve(), arguments.parts or list(PARTS)
-    if unknown := [part for part in parts if part not in PARTS]:
-        parser.error(f"there is no part {unknown[0]}; choose from {', '.join(PARTS)}")
-    if arguments.inside:
-        with tempfile.TemporaryDirectory() as scratch:
-            PARTS[parts[0]](Run(binary, arguments.smoke, Path(scratch)))
+    options = parse()
+    if options.stored or options.check:
+        for name in options.parts:
+            if options.stored:
+                write(name)
+            for page, text in rewritten(name).items():
+                check(
+                    page.read_text() == text, f"{page} differs from the figures of {name}: run `just figures --stored`"
+                )
         return
-    root, flags = (copy_for_smoke(), ["--smoke"]) if arguments.smoke else (ROOT, [])
-    deadline, ends = time.monotonic() + 60 * arguments.minutes, {}
-    for part in parts:
+    binary = Path(options.binary or build(options.parts)).resolve()
+    for variable in [variable for variable in os.environ if variable.startswith(AMBIENT)]:
+        del os.environ[variable]
+    deadline, ends = time.monotonic() + 60 * options.minutes, {}
+    for name in options.parts:
+        print(f"\n== {name}", flush=True)
         began = time.monotonic()
-        print(f"\n== {part}", flush=True)
-        end = run_part(root, part, [f"--binary={binary}", *flags]) if began < deadline else "NOT BEGUN"
-        ends[part] = (end, time.monotonic() - began)
-    print("", *(f"{part:<14} {seconds:4.0f} s  {end}" for part, (end, seconds) in ends.items()), sep="\n")
+        end = "NOT BEGUN" if began > deadline else "ok" if measure(name, binary, options) else "FAILED"
+        ends[name] = (end, time.monotonic() - began)
+    print("", *(f"{name:<14} {seconds:4.0f} s  {end}" for name, (end, seconds) in ends.items()), sep="\n")
     sys.exit(any(end != "ok" for end, _ in ends.values()))
 
 

@@ -1,0 +1,51 @@
+"""Adds 200 ms to each commit of the embedded store, and looks where they show in the figures."""
+
+from statistics import median
+
+from .markdown import origin
+from .run import Json, Run
+
+DELAY_MS, TOLERANCE_MS = 200, 3
+RULE = f"[[rule]]\nmethod = 'PUT'\nkey = '*/_delta_log/*.json'\naction = 'delay'\ndelay_ms = {DELAY_MS}\n"
+DELAYED = ("end to end", "discovered")
+
+
+def once(run: Run, flags: str) -> dict[str, float]:
+    consumer = run.bench(1000, f"--commit-interval 1s --poll fixed --poll-interval-ms 5 {flags}")["consumer"]
+    spans = {"end to end": consumer["latency"]} | {stage["stage"]: stage for stage in consumer["stages"]}
+    return {f"{name} {which}": span[f"{which}_us"] / 1e3 for name, span in spans.items() for which in ("mean", "p50")}
+
+
+def expected(figure: str) -> int:
+    return DELAY_MS if figure.startswith(DELAYED) else 0
+
+
+def passes(figure: str, row: Json) -> bool:
+    return bool(abs(row["moved"] - expected(figure)) <= TOLERANCE_MS + row["spread"])
+
+
+def measure(run: Run) -> Json:
+    (run.scratch / "faults.toml").write_text(RULE)
+    # In turns, so that a machine that gets slower meanwhile does so for both.
+    pairs = [(once(run, ""), once(run, "--faults faults.toml")) for _ in range(run["repeats"])]
+    rows = {}
+    for figure in pairs[0][0]:
+        before, after = ([pair[side][figure] for pair in pairs] for side in (0, 1))
+        rows[figure] = {
+            "baseline": median(before),
+            "delayed": median(after),
+            "moved": median(after) - median(before),
+            "spread": max(max(before) - min(before), max(after) - min(after)),
+        }
+    return {"rows_ms": rows, "failed": not all(passes(*row) for row in rows.items())}
+
+
+def render(document: Json) -> list[str]:
+    lines = [f"{'ms':<17} {'baseline':>9} {'delayed':>9} {'moved':>9} {'expected':>9} {'spread':>7}"]
+    lines += [
+        f"{figure:<17} {row['baseline']:9.3f} {row['delayed']:9.3f} {row['moved']:+9.3f} {expected(figure):9} "
+        f"{row['spread']:7.3f}  {'pass' if passes(figure, row) else 'FAIL'}"
+        for figure, row in document["rows_ms"].items()
+    ]
+    more = f". Runs of {document['seconds']} s of each kind: {document['repeats']}"
+    return [origin(document, more), "\n".join(["```", *lines, "```"])]

@@ -1,0 +1,155 @@
+"""Runs s3mq and its servers, and reads what they report."""
+
+import json
+import os
+import pickle
+import re
+import shlex
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import IO, Any, Self
+from unittest.mock import patch
+
+SCRIPTS = Path(__file__).resolve().parent.parent
+ROOT = SCRIPTS.parent
+MINIO, KAFKA = (str(SCRIPTS / f"with-{server}.sh") for server in ("minio", "kafka"))
+SEAWEEDFS_PORT = "8343"
+RSS_UNIT_BYTES = 1 if sys.platform == "darwin" else 1024
+
+Json = Any
+
+
+def check(holds: object, problem: str) -> None:
+    if not holds:
+        sys.exit(problem)
+
+
+def output(*command: str | Path, cwd: Path = ROOT, exits: Sequence[int] = (0,)) -> str:
+    done = subprocess.run(command, cwd=cwd, stdout=subprocess.PIPE, text=True, check=False)
+    check(done.returncode in exits, f"{done.stdout}exit code {done.returncode} of: {shlex.join(map(str, command))}")
+    return done.stdout.strip()
+
+
+def within(wrappers: Sequence[str], function: Callable[..., Json], *arguments: object) -> Json:
+    """Calls a function in a new process, behind commands like with-minio.sh that start a server around it."""
+    with tempfile.TemporaryDirectory() as directory:
+        call = Path(directory, "call")
+        call.write_bytes(pickle.dumps((function, arguments)))
+        subprocess.run([*wrappers, sys.executable, "-m", "benchmarks", call], cwd=SCRIPTS, check=True)
+        return pickle.loads(call.read_bytes())
+
+
+@contextmanager
+def seaweedfs() -> Iterator[None]:
+    """Runs an empty SeaweedFS, and puts the variables that reach it into the environment."""
+    directory = ROOT / "target" / "seaweedfs"
+    variables = dict(re.findall(r"(\w+)=(\S+)", output(SCRIPTS / "start-seaweedfs.sh", directory, SEAWEEDFS_PORT)))
+    try:
+        with patch.dict(os.environ, variables):
+            yield
+    finally:
+        os.kill(int(variables["S3MQ_SEAWEEDFS_PID"]), signal.SIGKILL)
+        shutil.rmtree(directory / "data", ignore_errors=True)
+
+
+class Process:
+    """A command of s3mq in the background. It prints to a file, and is killed at the end of its `with`."""
+
+    def __init__(self, command: list[str], printed: Path, stdin: IO[bytes] | int) -> None:
+        self.printed = printed
+        with printed.open("wb") as stdout:
+            self.began = time.monotonic()
+            self.child = subprocess.Popen(command, stdin=stdin, stdout=stdout)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.child.kill()
+        self.child.wait()
+
+    def await_text(self, text: str) -> str:
+        while True:
+            is_running = self.child.poll() is None
+            if text in (printed := self.printed.read_text()):
+                return printed
+            check(is_running, f"{self.child.args!r} ended without printing {text}")
+            time.sleep(0.02)
+
+    def finish(self) -> tuple[float, float]:
+        """Waits for a good end. Returns the seconds since the start, and the peak resident MB."""
+        _, status, usage = os.wait4(self.child.pid, 0)
+        self.child.returncode = os.waitstatus_to_exitcode(status)
+        check(status == 0, f"exit code {self.child.returncode} of: {self.child.args!r}")
+        return time.monotonic() - self.began, usage.ru_maxrss * RSS_UNIT_BYTES / 1e6
+
+    def event(self, name: str) -> Json:
+        """Waits for a good end, and returns the last event of this name."""
+        if self.child.returncode is None:
+            self.finish()
+        events = [json.loads(line) for line in self.printed.read_text().splitlines()]
+        return next(event for event in reversed(events) if event["event"] == name)
+
+
+@dataclass(frozen=True)
+class Run:
+    """What a part measures with. `run["seconds"]` is one of its settings in the table of scripts/figures.py."""
+
+    binary: Path
+    scratch: Path
+    settings: dict[str, Any]
+    is_smoke: bool
+    # Whether the checkout is to stay as it is.
+    is_dry: bool
+
+    def __getitem__(self, name: str) -> Any:
+        return self.settings[name]
+
+    def command(self, arguments: str) -> list[str]:
+        print("$ s3mq", arguments, file=sys.stderr, flush=True)
+        return [str(self.binary), *shlex.split(arguments)]
+
+    def s3mq(self, arguments: str) -> str:
+        # A missed objective (4) is a result.
+        return output(*self.command(arguments), cwd=self.scratch, exits=(0, 4))
+
+    def start(self, arguments: str, stdin: IO[bytes] | int = subprocess.DEVNULL) -> Process:
+        return Process(self.command(arguments), Path(tempfile.mkdtemp(dir=self.scratch), "printed"), stdin)
+
+    def bench(self, rate: int, flags: str, seconds: float | None = None) -> Json:
+        """The result of a bench at one rate. It fails if a message is lost, doubled or out of order."""
+        self.s3mq(f"bench --quiet --rate {rate} --duration {seconds or self['seconds']} {flags}")
+        return read_result(self.scratch / "benchmark-results", rate)
+
+    @contextmanager
+    def serve(self, flags: str = "") -> Iterator[None]:
+        """Runs an empty embedded store, and puts the variables that reach it into the environment."""
+        with self.start(f"serve {flags}", stdin=subprocess.PIPE) as server:
+            exports = server.await_text("MINIO_S3_SECRET_ACCESS_KEY")
+            with patch.dict(os.environ, re.findall(r"^export (\w+)=(.*)", exports, re.MULTILINE)):
+                yield
+
+
+def read_result(directory: Path, rate: float) -> Json:
+    return json.loads((directory / f"{rate:.0f}.json").read_text())["result"]
+
+
+def latency(result: Json) -> dict[str, int]:
+    return {name: result["consumer"]["latency"][name] for name in ("p50_us", "p99_us")}
+
+
+def stage(consumer: Json, name: str) -> Json:
+    return next(one for one in consumer["stages"] if one["stage"] == name)
+
+
+def requests(role: Json, *purposes: str) -> int:
+    """The attempts of a role's requests whose purpose begins with one of these."""
+    return sum(row["attempts"] for row in role["running_requests"] if row["purpose"].startswith(purposes))

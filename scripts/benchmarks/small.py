@@ -1,0 +1,53 @@
+"""The small parts: a first bench, the store models, the layers, and the picture of the report."""
+
+import sys
+
+from .markdown import command, ms, origin, percentiles, table
+from .run import ROOT, SCRIPTS, Json, Run, latency, output, seaweedfs, stage
+
+MODELS = ("s3-standard", "s3-express", "minio-lan")
+STAGES = ("stored", "discovered", "fetched")
+
+
+def sample(run: Run) -> Json:
+    rates = "--range-start 1000 --range-end 3000 --range-step 1000"
+    _progress, answer, rows, *_ = run.s3mq(f"bench {rates} --seconds-to-stream {run['seconds']}").split("\n\n")
+    return {"printed": f"{answer}\n\n{rows}"}
+
+
+def render_sample(document: Json) -> list[str]:
+    return [f"```\n{document['printed']}\n```", origin(document)]
+
+
+def models(run: Run) -> Json:
+    rows = {}
+    for model in MODELS:
+        result = run.bench(10_000, f"--commit-interval 100ms --store-model {model}")
+        rows[model] = latency(result) | {f"{name}_us": stage(result["consumer"], name)["mean_us"] for name in STAGES}
+    return {"rows": rows}
+
+
+def render_models(document: Json) -> list[str]:
+    columns = ["model", "p50 ms", "p99 ms", *(f"`{name}`, mean ms" for name in STAGES)]
+    rows = [
+        [f"`{model}`", *percentiles(row), *(ms(row[f"{name}_us"]) for name in STAGES)]
+        for model, row in document["rows"].items()
+    ]
+    arguments = f"bench --rate 10k --duration {document['seconds']}s --commit-interval 100ms --store-model MODEL"
+    return [command(arguments), origin(document), table(columns, rows)]
+
+
+def layers(run: Run) -> None:
+    """The program keeps its own results and page. On MinIO its readers, which poll, would measure the key lock."""
+    flags = (
+        ["--seconds=0.1", "--rounds=1", "--batch-messages=1000"] if run.is_smoke else [f"--seconds={run['seconds']}"]
+    )
+    flags += [f"--output={run.scratch}/layers.json" if run.is_dry else "--page=docs/layers.md"]
+    with seaweedfs():
+        print(output(run.binary.with_name("s3mq-layers"), "--quiet", *flags))
+
+
+def picture(run: Run) -> None:
+    file = (run.scratch if run.is_dry else ROOT / "docs") / "report.png"
+    flags = [f"--binary={run.binary}", f"--screenshot={file}", "benchmark-results/reference"]
+    print(output(sys.executable, SCRIPTS / "browser.py", *flags))
