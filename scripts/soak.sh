@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# What takes too long for every change: simulation and chaos with new seeds, the cost of the code (needs valgrind), and
-# clippy on the benches that have dependencies of their own. A step that fails doesn't stop the others.
+# What takes too long for every change: simulation and chaos with new seeds, an hour on a cluster, the proofs of
+# `capacity` and `compare`, the cost of the code (needs valgrind), and what needs a build of its own. A step that fails
+# doesn't stop the others.
 #
 # usage: scripts/with-minio.sh scripts/soak.sh [FIRST_SEED]
 set -euo pipefail
@@ -20,7 +21,12 @@ chaos
 chaos --together
 chaos --subscriptions
 step "$python" scripts/timezones_chaos.py --seed "$seed" --rounds 5
+step scripts/with-minio.sh --nodes 4 "$python" scripts/cluster_soak.py
+step "$python" scripts/capacity_check.py
+step "$python" scripts/compare_check.py
 step "$python" scripts/code_cost.py --batches 40
+step scripts/semver.sh
+step cargo test --release --features kafka --lib kafka::
 step cargo clippy --release -p s3mq-hot -p s3mq-code-cost --all-targets -- -D warnings
 
 [ ${#failed[@]} = 0 ] || { printf 'failed: %s\n' "${failed[@]}" >&2; exit 1; }
