@@ -1,14 +1,16 @@
 //! The formats in which messages are printed.
 
-use std::fs::File;
-use std::io::{self, BufWriter, Write};
-use std::os::fd::AsFd;
+use std::io;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::Serialize;
 
+use super::output::Output;
 use crate::output::console::warn;
 use s3mq_queue::{BatchPart, Position};
+
+/// Messages are written once they have this many bytes.
+const WRITE_BYTES: usize = 128 << 10;
 
 /// How messages are printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -34,7 +36,9 @@ struct Envelope<'a> {
 
 /// Writes messages to standard output. It blocks while the reader is behind.
 pub(super) struct Printer {
-    out: BufWriter<File>,
+    pub(super) output: Output,
+    /// Whole messages that are still to be written.
+    buffer: Vec<u8>,
     format: Format,
     key_delimiter: Option<String>,
     has_warned: bool,
@@ -42,9 +46,15 @@ pub(super) struct Printer {
 
 impl Printer {
     pub(super) fn new(format: Format, key_delimiter: Option<String>) -> io::Result<Self> {
-        // `Stdout` itself would look for line feeds and buffer once more.
-        let out = BufWriter::with_capacity(128 << 10, io::stdout().as_fd().try_clone_to_owned()?.into());
-        Ok(Self { out, format, key_delimiter, has_warned: false })
+        Ok(Self { output: Output::open()?, buffer: Vec::new(), format, key_delimiter, has_warned: false })
+    }
+
+    /// Keeps a message that an earlier run has torn apart from those that follow.
+    pub(super) fn resume(&mut self) -> io::Result<()> {
+        match self.format {
+            Format::Lines | Format::Json => self.output.end_torn_line(),
+            Format::LengthPrefixed => self.output.refuse_torn_record(),
+        }
     }
 
     /// Returns once the operating system has taken all of the messages.
@@ -67,22 +77,31 @@ impl Printer {
                             "a message has several lines; --format json or length-prefixed keeps messages apart",
                         );
                     }
-                    pieces.iter().try_for_each(|piece| self.out.write_all(piece))?;
-                    self.out.write_all(b"\n")?;
+                    pieces.iter().for_each(|piece| self.buffer.extend_from_slice(piece));
+                    self.buffer.push(b'\n');
                 }
                 Format::LengthPrefixed => {
                     let length: usize = pieces.iter().map(|piece| piece.len()).sum();
-                    self.out.write_all(&(length as u32).to_be_bytes())?;
-                    pieces.iter().try_for_each(|piece| self.out.write_all(piece))?;
+                    self.buffer.extend((length as u32).to_be_bytes());
+                    pieces.iter().for_each(|piece| self.buffer.extend_from_slice(piece));
                 }
                 Format::Json => {
                     let data = str::from_utf8(message).ok();
                     let data_base64 = data.is_none().then(|| BASE64_STANDARD.encode(message));
-                    serde_json::to_writer(&mut self.out, &Envelope { position, key, data, data_base64 })?;
-                    self.out.write_all(b"\n")?;
+                    serde_json::to_writer(&mut self.buffer, &Envelope { position, key, data, data_base64 })?;
+                    self.buffer.push(b'\n');
                 }
             }
+            if self.buffer.len() >= WRITE_BYTES {
+                self.flush()?;
+            }
         }
-        self.out.flush()
+        self.flush()
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        let written = self.output.write(&self.buffer);
+        self.buffer.clear();
+        written
     }
 }

@@ -1,20 +1,21 @@
-//! From a table to standard output. A subscription acknowledges messages after they were written, so a failure repeats
-//! messages and skips none.
+//! From a table to standard output. A subscription acknowledges messages after they were written, and a file
+//! synced, so a failure repeats messages and skips none.
 
 use std::io;
 use std::time::Duration;
 
 use tokio::task::spawn_blocking;
-use tokio::time::{interval, sleep};
+use tokio::time::interval;
 use tokio_util::sync::CancellationToken;
 
-use super::parse_key_delimiter;
+use super::output::has_reader_left;
 use super::print::{Format, Printer};
+use super::{STOP_GRACE, parse_key_delimiter, within};
 use crate::exit::{Exit, Failure};
 use crate::model::units::count;
 use crate::output::console::warn;
 use s3mq_queue::{
-    Consumer, ConsumerOptions, Delivery, Lake, Position, QueueError, Received, Start, Subscription,
+    Consumer, ConsumerOptions, Delivery, Lake, Messages, Position, QueueError, Received, Start, Subscription,
     SubscriptionError, SubscriptionHandle, SubscriptionName, SubscriptionOptions, SubscriptionType,
     subscription_stats,
 };
@@ -77,14 +78,19 @@ pub(crate) async fn receive(
     };
     let printer = Printer::new(options.format, options.key_delimiter.clone()).map_err(cannot_write)?;
     let left = options.count.map_or(usize::MAX, |count| count as usize);
-    let mut receiver = Receiver { lake, options, stop, printer: Some(printer), left, has_lost: false };
-    match &options.subscription {
-        None => receiver.read_table(queue).await?,
-        Some(name) => receiver.read_subscription(name, queue).await?,
-    }
+    let mut receiver =
+        Receiver { lake, options, stop, printer: Some(printer), written: Vec::new(), left, has_lost: false };
+    let read = match &options.subscription {
+        None => receiver.read_table(queue).await,
+        Some(name) => receiver.read_subscription(name, queue).await,
+    };
     if stop.is_cancelled() {
-        Ok(Exit::Interrupted)
-    } else if receiver.has_lost {
+        return read
+            .map(|()| Exit::Interrupted)
+            .map_err(|failure| Failure { exit: Exit::Interrupted, ..failure });
+    }
+    read?;
+    if receiver.has_lost {
         let message = "committed messages are lost; the warnings above say which".to_owned();
         Err(Failure { exit: Exit::Lossy, message })
     } else {
@@ -96,8 +102,10 @@ struct Receiver<'a> {
     lake: Lake,
     options: &'a ReceiveOptions,
     stop: &'a CancellationToken,
-    /// `None` once nothing more can be written.
+    /// `None` once a write was given up.
     printer: Option<Printer>,
+    /// Messages of the subscription that are written and not acknowledged yet.
+    written: Vec<Messages>,
     /// How many messages are still wanted.
     left: usize,
     has_lost: bool,
@@ -151,14 +159,21 @@ impl Receiver<'_> {
         name: &SubscriptionName,
         queue: ConsumerOptions,
     ) -> Result<(), Failure> {
+        self.with_printer(Printer::resume).await?;
         let Some(opened) = self.stop.run_until_cancelled(self.subscribe(name, queue)).await else {
             return Ok(());
         };
         let (mut subscription, goal) = opened?;
         let delivered = self.deliver(&mut subscription, goal).await;
-        // Saves the acknowledgements, also after a failure.
-        let closed = subscription.close().await.map_err(subscription_failure);
-        delivered.and(closed)
+        // What was written is acknowledged and saved, also after a failure.
+        let acknowledged = self.acknowledge(&subscription).await;
+        let closed = match within(STOP_GRACE, self.stop, subscription.close()).await {
+            Some(closed) => closed.map_err(subscription_failure),
+            None => Err(Failure::runtime(
+                "interrupted while the store didn't answer; the next run may repeat the last messages",
+            )),
+        };
+        delivered.and(acknowledged).and(closed)
     }
 
     async fn subscribe(
@@ -195,13 +210,22 @@ impl Receiver<'_> {
                 biased;
                 () = self.stop.cancelled() => break,
                 _ = checks.tick() => {
-                    if let Some(goal) = &goal && goal.is_reached(&self.lake, subscription).await? {
-                        break;
+                    self.acknowledge(subscription).await?;
+                    if let Some(goal) = &goal {
+                        let is_reached = self.stop.run_until_cancelled(goal.is_reached(&self.lake, subscription));
+                        if is_reached.await.unwrap_or(Ok(true)).map_err(subscription_failure)? {
+                            break;
+                        }
                     }
                     checks.reset();
                     continue;
                 }
                 delivery = subscription.receive(self.left) => delivery.map_err(subscription_failure)?,
+                // One sync serves all deliveries that were ready.
+                () = std::future::ready(()), if !self.written.is_empty() => {
+                    self.acknowledge(subscription).await?;
+                    continue;
+                }
             };
             match delivery {
                 Delivery::Messages(messages) => {
@@ -210,7 +234,10 @@ impl Receiver<'_> {
                     let print =
                         move |printer: &mut Printer| printer.print(&printed.part(), printed.positions());
                     if self.write(messages.len(), print).await? {
-                        subscription.ack(&messages);
+                        self.written.push(messages);
+                    }
+                    if !self.is_to_a_file() {
+                        self.acknowledge(subscription).await?;
                     }
                 }
                 Delivery::Lost(file) => self.lost(&file.to_string()),
@@ -241,29 +268,46 @@ impl Receiver<'_> {
         self.left > 0 && self.printer.is_some()
     }
 
-    /// Prints `count` messages on another thread, so that a slow reader holds up neither leases nor signals. Returns whether
-    /// all were written. A reader that has seen enough, such as `head`, is no failure.
+    fn is_to_a_file(&self) -> bool {
+        self.printer.as_ref().is_none_or(|printer| printer.output.is_file())
+    }
+
+    /// Acknowledges what was written, once a file has it on its disk.
+    async fn acknowledge(&mut self, subscription: &SubscriptionHandle) -> Result<(), Failure> {
+        // Taken first: after a failed sync, the next one may succeed without the bytes.
+        let written = std::mem::take(&mut self.written);
+        let needs_sync = !written.is_empty() && self.is_to_a_file();
+        if !needs_sync || self.with_printer(|printer| printer.output.sync()).await? {
+            written.iter().for_each(|messages| _ = subscription.ack(messages));
+        }
+        Ok(())
+    }
+
+    /// Prints `count` messages, and returns whether all were written. If not, no more are wanted.
     async fn write(
         &mut self,
         count: usize,
         print: impl FnOnce(&mut Printer) -> io::Result<()> + Send + 'static,
     ) -> Result<bool, Failure> {
+        let is_written = self.with_printer(print).await?;
+        self.left = if is_written { self.left - count } else { 0 };
+        Ok(is_written)
+    }
+
+    /// Runs `work` on another thread, so that a slow reader or disk holds up neither leases nor signals. Returns whether it
+    /// was done. A reader that has seen enough, such as `head`, is no failure.
+    async fn with_printer(
+        &mut self,
+        work: impl FnOnce(&mut Printer) -> io::Result<()> + Send + 'static,
+    ) -> Result<bool, Failure> {
         let Some(mut printer) = self.printer.take() else { return Ok(false) };
-        let given_up = async {
-            self.stop.cancelled().await;
-            sleep(WRITE_GRACE).await;
-        };
-        let written = tokio::select! {
-            written = spawn_blocking(move || print(&mut printer).map(|()| printer)) => written,
-            () = given_up => return Ok(false),
-        };
-        match written.map_err(io::Error::from).flatten() {
-            Ok(printer) => {
-                self.printer = Some(printer);
-                self.left -= count;
-                Ok(true)
-            }
-            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
+        let working = spawn_blocking(move || (work(&mut printer), printer));
+        let Some(ended) = within(WRITE_GRACE, self.stop, working).await else { return Ok(false) };
+        let (done, printer) = ended.map_err(|error| cannot_write(error.into()))?;
+        self.printer = Some(printer);
+        match done {
+            Ok(()) => Ok(true),
+            Err(error) if has_reader_left(&error) => Ok(false),
             Err(error) => Err(cannot_write(error)),
         }
     }

@@ -1,7 +1,10 @@
 //! `s3mq send` and `s3mq receive`.
 
 use std::fs;
-use std::io::Write;
+use std::io::{Read, Write};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::process::Command;
 
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -32,6 +35,13 @@ fn send_bytes(store: &Store, options: &str, input: &[u8]) {
     let command = shell(store, &format!("\"$0\" send --lake-path t {options} < input"));
     fs::write(command.path("input"), input).unwrap();
     command.run().exits(0);
+}
+
+/// s3mq, for a test that gives it its standard streams.
+fn with_streams(store: &Store, arguments: &str) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_s3mq"));
+    command.args(arguments.split_whitespace()).env_clear().envs(store.variables());
+    command
 }
 
 fn numbered(count: usize) -> String {
@@ -124,6 +134,73 @@ fn what_could_not_be_written_is_not_acknowledged() {
     receive(&store, "--subscription s").stdout_to("/dev/full").run().exits(1).complains(&["standard output"]);
     assert_eq!(receive(&store, "--subscription s").read_one_line_only().run().exits(0).stderr, "");
     assert!(received(&store, "--subscription s") == lines);
+}
+
+#[test]
+fn a_closed_output_is_refused_and_dev_null_is_not() {
+    let store = Store::start();
+    send(&store, "", "a\nb\nc\n").exits(0);
+    let to =
+        |output: &str| shell(&store, &format!("\"$0\" receive --lake-path t --subscription s -c 1 {output}"));
+    to(">&-").run().exits(1).complains(&["standard output", "closed"]);
+    to(">/dev/null").run().exits(0);
+    // As Python's subprocess opens it, and Rust's runtime in place of a closed descriptor.
+    to("1<>/dev/null").run().exits(0);
+    assert_eq!(received(&store, "--subscription s"), "c\n");
+}
+
+#[test]
+fn a_full_disk_leaves_no_torn_message() {
+    let (store, lines) = (Store::start(), numbered(5));
+    send(&store, "", &lines).exits(0);
+    for format in ["lines", "length-prefixed"] {
+        let run = format!("\"$0\" receive --lake-path t --subscription {format} --format {format}");
+        let script =
+            format!("{run} -c 1 >> out; (ulimit -f 4; exec {run} >> out); [ $? = 1 ] && {run} >> out");
+        let finished = shell(&store, &script).run();
+        let written = fs::read(finished.exits(0).path("out")).unwrap();
+        let record = |line: &str| [&999u32.to_be_bytes(), line.as_bytes()].concat();
+        let expected = if format == "lines" {
+            lines.clone().into_bytes()
+        } else {
+            lines.lines().flat_map(record).collect()
+        };
+        assert!(written == expected, "{format}");
+    }
+}
+
+#[test]
+fn no_message_is_joined_to_one_that_a_crash_has_torn() {
+    let store = Store::start();
+    send(&store, "", "whole\n").exits(0);
+    let after = |torn: &str, options: &str| {
+        let script =
+            format!("printf '{torn}' > out; \"$0\" receive --lake-path t --subscription s {options} >> out");
+        shell(&store, &script).run()
+    };
+    after("\\0\\0\\0\\1a\\0\\0\\0\\5wh", "--format length-prefixed").exits(1).complains(&["truncate -s 5"]);
+    assert_eq!(after("a\\nwh", "").exits(0).read("out"), "a\nwh\nwhole\n");
+}
+
+#[test]
+fn a_non_blocking_socket_is_waited_for_and_its_reader_may_leave() {
+    let (store, lines) = (Store::start(), numbered(3_000));
+    send(&store, "", &lines).exits(0);
+    let start = || {
+        let (ours, theirs) = UnixStream::pair().unwrap();
+        theirs.set_nonblocking(true).unwrap();
+        (ours, with_streams(&store, "receive --lake-path t").stdout(OwnedFd::from(theirs)).spawn().unwrap())
+    };
+    let ((mut socket, mut child), mut read, mut piece) = (start(), Vec::<u8>::new(), [0; 16]);
+    // In small pieces, so that the socket fills.
+    while let count @ 1.. = socket.read(&mut piece).unwrap() {
+        read.extend(&piece[..count]);
+    }
+    assert!(child.wait().unwrap().success() && read == lines.as_bytes());
+    let (mut socket, mut child) = start();
+    socket.read_exact(&mut piece).unwrap();
+    drop(socket);
+    assert!(child.wait().unwrap().success());
 }
 
 #[test]

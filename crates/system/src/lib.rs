@@ -10,6 +10,7 @@ mod linux;
     allow(dead_code, unreachable_pub, reason = "compiled everywhere, to be tested")
 )]
 mod portable;
+mod stdio;
 #[cfg(test)]
 mod tests;
 
@@ -20,6 +21,7 @@ use sysinfo::{CpuRefreshKind, System};
 pub use linux::*;
 #[cfg(not(target_os = "linux"))]
 pub use portable::*;
+pub use stdio::Stream;
 
 /// The name of this host.
 pub fn host_name() -> Option<String> {

@@ -1,0 +1,89 @@
+//! Standard input and output as other programs hand them over: closed, or in non-blocking mode.
+
+use std::fs::File;
+use std::io::{self, Read, Write};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+/// Whether the descriptors 0 and 1 were closed when the process started.
+static WAS_CLOSED: [AtomicBool; 2] = [const { AtomicBool::new(false) }; 2];
+
+/// Runs before `main`: Rust's runtime opens /dev/null in place of a closed descriptor, and nothing tells that from a
+/// /dev/null that was given on purpose.
+#[used]
+#[allow(unsafe_code, reason = "the function needs nothing of Rust's runtime")]
+#[cfg_attr(target_vendor = "apple", unsafe(link_section = "__DATA,__mod_init_func"))]
+#[cfg_attr(not(target_vendor = "apple"), unsafe(link_section = ".init_array"))]
+static NOTE_CLOSED: extern "C" fn() = note_closed;
+
+#[allow(unsafe_code, reason = "rustix takes only open descriptors")]
+extern "C" fn note_closed() {
+    for (fd, was_closed) in (0..).zip(&WAS_CLOSED) {
+        // SAFETY: F_GETFD only reads a flag, and fails if the descriptor is closed.
+        was_closed.store(unsafe { libc::fcntl(fd, libc::F_GETFD) } == -1, Relaxed);
+    }
+}
+
+/// Standard input or output without a buffer. Reads and writes block, even if another process that shares it has made it
+/// non-blocking.
+#[derive(Debug)]
+pub struct Stream(File);
+
+impl Stream {
+    /// Standard input. Fails if the process was started without one.
+    pub fn input() -> io::Result<Self> {
+        Self::of(io::stdin().as_fd(), &WAS_CLOSED[0])
+    }
+
+    /// Standard output. Fails if the process was started without one.
+    pub fn output() -> io::Result<Self> {
+        Self::of(io::stdout().as_fd(), &WAS_CLOSED[1])
+    }
+
+    fn of(fd: BorrowedFd<'_>, was_closed: &AtomicBool) -> io::Result<Self> {
+        if was_closed.load(Relaxed) {
+            return Err(io::Error::other("it is closed; redirect it to a file, a pipe or /dev/null"));
+        }
+        Ok(Self(fd.try_clone_to_owned()?.into()))
+    }
+
+    /// The file, if it is a regular one.
+    pub fn regular_file(&self) -> Option<&File> {
+        self.0.metadata().is_ok_and(|metadata| metadata.is_file()).then_some(&self.0)
+    }
+
+    #[allow(unsafe_code, reason = "rustix is built without poll")]
+    fn when_ready(
+        &self,
+        events: libc::c_short,
+        mut transfer: impl FnMut(&File) -> io::Result<usize>,
+    ) -> io::Result<usize> {
+        loop {
+            match transfer(&self.0) {
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    let mut wanted = libc::pollfd { fd: self.0.as_raw_fd(), events, revents: 0 };
+                    // SAFETY: it is one valid entry. Whatever ends the wait, the next transfer says what holds.
+                    unsafe { libc::poll(&mut wanted, 1, -1) };
+                }
+                done => return done,
+            }
+        }
+    }
+}
+
+impl Read for Stream {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.when_ready(libc::POLLIN, |mut file| file.read(buffer))
+    }
+}
+
+impl Write for Stream {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.when_ready(libc::POLLOUT, |mut file| file.write(bytes))
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

@@ -1,0 +1,112 @@
+//! Standard output as a place for messages. A regular file gets more care than a pipe: it outlasts this process, and the
+//! next one appends to it.
+
+use std::fs::File;
+use std::io::{self, BufReader, ErrorKind, Read, Seek, SeekFrom, Write};
+use std::os::unix::fs::FileExt;
+
+use s3mq_system::Stream;
+
+use crate::output::console::warn;
+
+pub(super) struct Output {
+    stream: Stream,
+    /// The same, if it is a regular file.
+    file: Option<File>,
+}
+
+impl Output {
+    pub(super) fn open() -> io::Result<Self> {
+        let stream = Stream::output()?;
+        Ok(Self { file: stream.regular_file().map(File::try_clone).transpose()?, stream })
+    }
+
+    /// Writes whole messages. If a file takes only some of the bytes, as on a full disk, they are taken back.
+    pub(super) fn write(&mut self, messages: &[u8]) -> io::Result<()> {
+        let before = self.file.as_ref().map(length).transpose()?;
+        let mut written = 0;
+        while written < messages.len() {
+            let error = match self.stream.write(&messages[written..]) {
+                Ok(0) => ErrorKind::WriteZero.into(),
+                Ok(count) => {
+                    written += count;
+                    continue;
+                }
+                Err(error) => error,
+            };
+            // With any other length, the end of the file is that of another writer.
+            if let Some((mut file, before)) = self.file.as_ref().zip(before)
+                && written > 0
+                && length(file).is_ok_and(|now| now == before + written as u64)
+            {
+                let _ = file.set_len(before).and_then(|()| file.seek(SeekFrom::Start(before)));
+            }
+            return Err(error);
+        }
+        Ok(())
+    }
+
+    /// Whether [`Output::sync`] has anything to do.
+    pub(super) fn is_file(&self) -> bool {
+        self.file.is_some()
+    }
+
+    /// Returns once a file's messages are on its disk.
+    pub(super) fn sync(&self) -> io::Result<()> {
+        match self.file.as_ref().map_or(Ok(()), File::sync_data) {
+            // Some file systems have nothing to sync to.
+            Err(error) if matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => Ok(()),
+            synced => synced,
+        }
+    }
+
+    /// Ends the file's last line if a crash has torn it, so that the next message gets a line of its own.
+    pub(super) fn end_torn_line(&mut self) -> io::Result<()> {
+        let Some((file, length)) = self.written_before() else { return Ok(()) };
+        let mut last = *b"\n";
+        file.read_at(&mut last, length - 1)?;
+        if last == *b"\n" {
+            return Ok(());
+        }
+        warn("the last line of the output file has no end, and may be a torn message; a line feed was added");
+        self.write(b"\n")
+    }
+
+    /// Fails if the file ends within a length-prefixed record. Its length would take in a part of the next one.
+    pub(super) fn refuse_torn_record(&self) -> io::Result<()> {
+        let Some((file, length)) = self.written_before() else { return Ok(()) };
+        let (mut records, mut whole, mut prefix) = (BufReader::new(file), 0, [0; 4]);
+        records.rewind()?;
+        while length - whole >= 4 {
+            records.read_exact(&mut prefix)?;
+            let bytes = u32::from_be_bytes(prefix);
+            if u64::from(bytes) > length - whole - 4 {
+                break;
+            }
+            records.seek_relative(bytes.into())?;
+            whole += 4 + u64::from(bytes);
+        }
+        if whole == length {
+            return Ok(());
+        }
+        Err(io::Error::other(format!(
+            "the file ends within a record; cut that off with `truncate -s {whole} FILE`, or use another file"
+        )))
+    }
+
+    /// A file that isn't empty, opened for reading, and its length; `None` if it may not be read.
+    fn written_before(&self) -> Option<(File, u64)> {
+        let length = length(self.file.as_ref()?).ok().filter(|length| *length > 0)?;
+        let file = File::open("/dev/fd/1").ok()?;
+        Some((file, length))
+    }
+}
+
+fn length(file: &File) -> io::Result<u64> {
+    Ok(file.metadata()?.len())
+}
+
+/// Whether the reader of a pipe or a socket has closed it.
+pub(super) fn has_reader_left(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::BrokenPipe | ErrorKind::ConnectionReset)
+}
