@@ -17,7 +17,7 @@ enum Encoding {
 }
 
 /// Read as the length of a record, each of these is more than a message may have, so none is ambiguous.
-const SIGNATURES: [(&[u8], Encoding); 12] = [
+const SIGNATURES: [(&[u8], Encoding); 17] = [
     (b"\x1f\x8b\x08", Encoding::Gzip),
     (b"\xef\xbb\xbf", Encoding::Utf8),
     (b"\xff\xfe\0\0", Encoding::Refused("UTF-32 text; save it as UTF-8")),
@@ -27,6 +27,11 @@ const SIGNATURES: [(&[u8], Encoding); 12] = [
     (b"\xfd7zXZ\0", Encoding::Refused("compressed with xz; decompress it first")),
     (b"\x04\x22\x4d\x18", Encoding::Refused("compressed with lz4; decompress it first")),
     (b"BZh91AY&SY", Encoding::Refused("compressed with bzip2; decompress it first")),
+    (b"\xff\x06\0\0sNaPpY", Encoding::Refused("compressed with snappy; decompress it first")),
+    (b"7z\xbc\xaf", Encoding::Refused("a 7z archive; extract it first")),
+    (b"\xd0\xcf\x11\xe0", Encoding::Refused("a spreadsheet or another Office file; export it as text first")),
+    (b"ARROW1\0", Encoding::Refused("an Arrow file; export its rows as lines first")),
+    (b"%PDF-1.", Encoding::Refused("a PDF file; send it as one record in the format `length-prefixed`")),
     (b"PK\x03\x04", Encoding::Refused("a zip archive or a spreadsheet; extract or export it first")),
     (b"PAR1\x15", Encoding::Refused("a Parquet file; export its rows as lines first")),
     (b"Obj\x01", Encoding::Refused("an Avro file; export its records as lines first")),

@@ -46,6 +46,11 @@ impl Splitter {
         self.blank_lines
     }
 
+    /// Whether the stream so far ends within a record.
+    pub(crate) fn is_within_a_record(&self) -> bool {
+        !self.pending.is_empty()
+    }
+
     /// Calls `take` with each record that ends in `chunk`. Like a read, an empty chunk is the end of the stream. An error of
     /// `take` completes the sentence "line 7 ...".
     pub(crate) fn feed(
@@ -134,19 +139,33 @@ impl Splitter {
 
 /// Refuses input whose lines evidently aren't its records.
 fn check_first_line(line: &[u8], has_line_feed: bool) -> Result<(), &'static str> {
-    match line.trim_ascii_end() {
-        b"[" | b"[{" => Err("begins a JSON array; write one record a line, as `jq -c '.[]'` does"),
-        b"{" => Err("begins pretty-printed JSON; write one record a line, as `jq -c .` does"),
+    match line.trim_ascii() {
+        start @ [b'[', ..] if is_unfinished_json(start) => {
+            Err("begins a JSON array; write one record a line, as `jq -c '.[]'` does")
+        }
+        start @ [b'{', ..] if is_unfinished_json(start) => {
+            Err("begins pretty-printed JSON; write one record a line, as `jq -c .` does")
+        }
+        start if start.starts_with(b"<?xml") && start.ends_with(b"?>") => {
+            Err("begins an XML document; write one record a line, or use the format `length-prefixed`")
+        }
         [b' '..=b'~', 0, b' '..=b'~', 0, ..] | [0, b' '..=b'~', 0, b' '..=b'~', ..] => {
             Err("looks like UTF-16 without a byte order mark; save it as UTF-8")
         }
         [b'`', b'`', b'`', ..] => Err("is a Markdown code fence; remove it"),
-        [0, 0, ..] => Err("is not text; binary records need the format `length-prefixed`"),
+        line if line.contains(&0) => Err("is not text; binary records need the format `length-prefixed`"),
         line if !has_line_feed && line.contains(&b'\r') => {
             Err("ends with CR alone; save it with LF or CRLF line endings")
         }
         _ => Ok(()),
     }
+}
+
+/// Whether a line is JSON that goes on in the next one.
+fn is_unfinished_json(line: &[u8]) -> bool {
+    // A line that ends within a string is a record that was cut short.
+    let with_end = [line, b"\n"].concat();
+    serde_json::from_slice::<serde::de::IgnoredAny>(&with_end).is_err_and(|error| error.is_eof())
 }
 
 #[cfg(test)]
@@ -174,6 +193,13 @@ mod tests {
     }
 
     #[test]
+    fn lines_that_only_begin_like_json_are_records() {
+        for line in ["[1] a", "[I] a", "{a},", "[1,2]", "{\"a"] {
+            assert_eq!(split(line.as_bytes(), Lines, 3).unwrap(), [line.as_bytes()]);
+        }
+    }
+
+    #[test]
     fn records_with_a_length_are_kept_as_they_are() {
         let stream = b"\0\0\0\x02a\n\0\0\0\0\0\0\0\x01b";
         assert_eq!(split(stream, LengthPrefixed, 3).unwrap(), [b"a\n".as_slice(), b"", b"b"]);
@@ -188,6 +214,10 @@ mod tests {
             ("a\n\n123456\n", Lines, "line 3 is longer"),
             ("\n[\n1\n]", Lines, "line 2 begins a JSON array"),
             ("// a\n{\n}", Lines, "line 2 begins pretty-printed JSON"),
+            ("[{},\n{}]", Lines, "line 1 begins a JSON array"),
+            (" [ {\n}]", Lines, "line 1 begins a JSON array"),
+            ("{\"a\":\n1}", Lines, "line 1 begins pretty-printed JSON"),
+            ("ab\0cd\n", Lines, "not text"),
             ("```\na", Lines, "Markdown"),
             ("a\rb\r", Lines, "CR alone"),
             ("a\0b\0\n\0", Lines, "UTF-16"),
