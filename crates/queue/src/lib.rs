@@ -74,6 +74,7 @@ pub use produce::preload::{PreloadOptions, Preloaded, Writers, preload, preload_
 pub use produce::producer::{Appended, Producer, ProducerOptions};
 pub use produce::transactional_producer::{Transaction, TransactionalProducer};
 pub use retention::{Maintained, RetentionOptions, maintain};
+pub use storage::remedy::Remedy;
 pub use subscription::{
     Activity, Delivery, Dispatcher, Messages, Receiver, Subscription, SubscriptionError, SubscriptionHandle,
     SubscriptionOptions, SubscriptionStats, SubscriptionType, WaitReason, delete_subscription,

@@ -1,6 +1,5 @@
 //! The errors of the queue as the command line reports them: with an exit code, and the option that helps.
 
-use super::store_errors::with_options;
 use crate::exit::Failure;
 use s3mq_queue::{Obstacle, OptionalColumn, QueueError, SubscriptionError};
 
@@ -10,7 +9,7 @@ impl From<QueueError> for Failure {
         let mut failure = match error {
             QueueError::Storage(error) => error.into(),
             error if error.is_foreign() => Self::usage(error.to_string()),
-            error => Self::runtime(with_options(&error.to_string())),
+            error => Self::runtime(error.to_string()),
         };
         failure.message.push_str(advice);
         failure
@@ -53,7 +52,7 @@ impl From<SubscriptionError> for Failure {
             SubscriptionError::OtherType { .. } | SubscriptionError::Missing { .. } => {
                 Self::usage(error.to_string())
             }
-            error => Self::runtime(with_options(&error.to_string())),
+            error => Self::runtime(error.to_string()),
         }
     }
 }
@@ -69,7 +68,10 @@ mod tests {
             (QueueError::CleanedAway { gone: 1..=2, oldest: 3 }, "--retention"),
             (QueueError::ForeignTable("t".into()), "--append-to-existing"),
             (QueueError::RowsRemoved { version: 1 }, "--ignore-removes"),
-            (QueueError::Unsupported { action: "change", place: "t".into(), reason }, "--clear-append-only"),
+            (
+                QueueError::Unsupported { action: "remove messages from", place: "t".into(), reason },
+                "--clear-append-only",
+            ),
         ] {
             assert!(!error.to_string().contains("--"), "{error}");
             let Failure { message, .. } = SubscriptionError::Queue(error).into();

@@ -265,8 +265,7 @@ impl<T: LeaseState> LeaseObject<T> {
     }
 
     fn failed(&self, error: &Error) -> LeaseError {
-        let place = self.store.config().describe();
-        let detail = StorageError::of_request(&place, "the lease", error).to_string();
+        let detail = StorageError::of_request(self.store.config(), "the lease", error).to_string();
         LeaseError::Store { key: self.key.clone(), detail }
     }
 }

@@ -411,7 +411,7 @@ impl Lake {
 
     /// The store's reason for refusing the credentials, if that caused the error.
     fn refusal(&self, error: &(dyn Error + 'static)) -> Option<StorageError> {
-        StorageError::of_failure(&self.store.config().describe(), error)
+        StorageError::of_failure(self.store.config(), error)
     }
 }
 

@@ -21,12 +21,7 @@ pub(super) async fn open_for_removal(lake: &Lake, clear: bool) -> Result<Opened,
         return Ok(opened);
     }
     if !clear {
-        let reason = Obstacle::AppendOnly.to_string();
-        return Err(QueueError::Unsupported {
-            action: "remove messages from",
-            place: lake.describe(),
-            reason,
-        });
+        return Err(Obstacle::AppendOnly.at(lake.describe()));
     }
     let mut metadata = whole_metadata(lake, opened.version).await?;
     metadata["configuration"][APPEND_ONLY] = json!("false");

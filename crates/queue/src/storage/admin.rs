@@ -7,7 +7,7 @@ use aws_sdk_s3::types::{BucketLocationConstraint, CreateBucketConfiguration};
 use object_store::list::{PaginatedListOptions, PaginatedListStore};
 
 use super::config::{Backend, Config};
-use super::error::StorageError;
+use super::error::{Diagnosis, StorageError};
 use super::lake_path::Prefix;
 use super::retry::RetryingStore;
 
@@ -28,8 +28,13 @@ impl Admin {
     /// Lists one key below `prefix` to check that the store answers, accepts the credentials and has the bucket; the error
     /// says what to do. A HEAD of the bucket wouldn't do: its answer has no body that says what is wrong.
     pub async fn probe(&self, prefix: &Prefix) -> Result<(), StorageError> {
+        self.diagnose(prefix).await.map_err(|diagnosis| diagnosis.error)
+    }
+
+    /// Like [`Admin::probe`].
+    pub(crate) async fn diagnose(&self, prefix: &Prefix) -> Result<(), Diagnosis> {
         if self.config.is_directory_bucket() {
-            return self.probe_in_session(prefix).await;
+            return Ok(self.probe_in_session(prefix).await?);
         }
         self.client
             .list_objects_v2()
@@ -39,7 +44,7 @@ impl Admin {
             .send()
             .await
             .map(drop)
-            .map_err(|error| StorageError::from_sdk(self.config.describe(), "LIST", &error))
+            .map_err(|error| Diagnosis::from_sdk(&self.config, "LIST", &error))
     }
 
     /// Lists through the queue's client, so that its session is what is tested.
@@ -48,7 +53,7 @@ impl Admin {
         let one = || PaginatedListOptions { max_keys: Some(1), ..PaginatedListOptions::default() };
         let list = || self.objects.pages.list_paginated(Some(&directory), one());
         let listed = self.objects.retry("LIST", &directory, list).await;
-        listed.map(drop).map_err(|error| StorageError::of_request(&self.config.describe(), "LIST", &error))
+        listed.map(drop).map_err(|error| StorageError::of_request(&self.config, "LIST", &error))
     }
 
     /// Creates the bucket, unless it exists and is ours. Fails if the store refuses.
@@ -72,7 +77,7 @@ impl Admin {
             Err(error) if error.as_service_error().is_some_and(|e| e.is_bucket_already_owned_by_you()) => {
                 Ok(())
             }
-            Err(error) => Err(StorageError::from_sdk(self.config.describe(), "CreateBucket", &error)),
+            Err(error) => Err(Diagnosis::from_sdk(&self.config, "CreateBucket", &error).error),
         }
     }
 }

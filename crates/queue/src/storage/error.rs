@@ -7,7 +7,8 @@ use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
 use rustix::io::Errno;
 use url::{Position, Url};
 
-use super::remedy::{CREATE_BUCKET, REGION, TRUST_AUTHORITY, VIRTUAL_ADDRESSING};
+use super::config::Config;
+use super::remedy::Remedy;
 use super::retry::{Outcome, RequestFailed, is_not_now};
 use super::xml::ErrorBody;
 
@@ -26,6 +27,21 @@ pub enum StorageError {
     Other(String),
 }
 
+/// A failure of the store, with what [`StorageError`] has no field for.
+#[derive(Debug)]
+pub(crate) struct Diagnosis {
+    pub error: StorageError,
+    pub remedy: Option<Remedy>,
+    /// Whether no answer came.
+    pub is_unreachable: bool,
+}
+
+impl From<StorageError> for Diagnosis {
+    fn from(error: StorageError) -> Self {
+        Self { error, remedy: None, is_unreachable: false }
+    }
+}
+
 /// What TLS servers answer to plain HTTP: those written in Go, nginx, Apache.
 const WANTS_TLS: &[&str] =
     &["HTTP request to an HTTPS server", "HTTP request was sent to HTTPS port", "SSL-enabled server port"];
@@ -33,7 +49,11 @@ const WANTS_TLS: &[&str] =
 /// What to do about an endpoint that doesn't answer, if nothing more is known.
 pub(crate) const CHECK: &str = "check the endpoint";
 
-/// What to do about an endpoint that doesn't answer, if the connection's error shows the cause.
+/// How the TLS library says that a certificate's issuer isn't trusted.
+const UNKNOWN_ISSUER: &str = "UnknownIssuer";
+
+/// What to do about an endpoint that doesn't answer, if the connection's error shows the cause. The HTTP clients pass these
+/// causes on as text only.
 pub(crate) fn advice(detail: &str) -> Option<&'static str> {
     let advice: &[(&[&str], &str)] = &[
         (&["InvalidContentType"], "no TLS is spoken there: is it http://?"),
@@ -43,7 +63,7 @@ pub(crate) fn advice(detail: &str) -> Option<&'static str> {
             &["CaUsedAsEndEntity"],
             "its certificate is that of an authority; a server needs one that is signed by an authority",
         ),
-        (&["UnknownIssuer"], TRUST_AUTHORITY),
+        (&[UNKNOWN_ISSUER], Remedy::TrustAuthority.words()),
         (
             &["NotValidForName", "not valid for name"],
             "its certificate is that of another host; check the endpoint",
@@ -55,15 +75,30 @@ pub(crate) fn advice(detail: &str) -> Option<&'static str> {
 
 const PLAIN_HTTP: &str = "no plain HTTP is spoken there: is it https://?";
 
-impl StorageError {
-    /// Converts an error of the AWS SDK; `place` describes the store in its text.
-    pub(super) fn from_sdk<E>(place: String, method: &str, error: &SdkError<E>) -> Self
+impl Diagnosis {
+    fn other(text: String) -> Self {
+        StorageError::Other(text).into()
+    }
+
+    fn with(self, remedy: Remedy) -> Self {
+        Self { remedy: Some(remedy), ..self }
+    }
+
+    /// Converts an error of the AWS SDK.
+    pub(super) fn from_sdk<E>(config: &Config, method: &str, error: &SdkError<E>) -> Self
     where
         E: ProvideErrorMetadata + Error + 'static,
     {
+        let place = config.describe();
         let unreachable = |detail: &str| {
             let advice = advice(detail).unwrap_or(CHECK);
-            Self::Other(format!("the store does not answer: {detail}; {advice} ({place})"))
+            Self {
+                error: StorageError::Other(format!(
+                    "the store does not answer: {detail}; {advice} ({place})"
+                )),
+                remedy: detail.contains(UNKNOWN_ISSUER).then_some(Remedy::TrustAuthority),
+                is_unreachable: true,
+            }
         };
         if is_out_of_files(error) {
             return Self::out_of_files();
@@ -72,7 +107,7 @@ impl StorageError {
             return unreachable(&one_line(error));
         }
         let Some(response) = error.raw_response() else {
-            return Self::Other(format!("{place}: {}", one_line(error)));
+            return Self::other(format!("{place}: {}", one_line(error)));
         };
         let header = |name: &str| response.headers().get(name);
         let (status, body) = (response.status().as_u16(), response.body().bytes().unwrap_or_default());
@@ -89,38 +124,41 @@ impl StorageError {
         if let Some(region) = header("x-amz-bucket-region").filter(|_| (300..400).contains(&status)) {
             return Self::wrong_region(&place, &format!("it is in {region}"));
         }
-        Self::of_answer(&place, &answer).unwrap_or_else(|| match status {
+        Self::of_answer(config, &answer).unwrap_or_else(|| match status {
             status if is_not_now(status) || answer.is_temporary() => {
-                Self::Failing(format!("{place} fails: {}", one_line(error)))
+                StorageError::Failing(format!("{place} fails: {}", one_line(error))).into()
             }
             _ if answer.code.is_some() || answer.is_denied() => {
-                Self::Other(format!("{method} on {place}: {}", refusal(method, &answer, false)))
+                Self::other(format!("{method} on {place}: {}", refusal(method, &answer, false)))
             }
-            _ => Self::Other(format!("{place}: {}", one_line(error))),
+            _ => Self::other(format!("{place}: {}", one_line(error))),
         })
     }
 
     fn out_of_files() -> Self {
-        Self::Other(
+        Self::other(
             "this process can't open another file or connection; raise the limit (ulimit -n)".to_owned(),
         )
     }
 
     fn no_s3_server(place: &str, how: &str) -> Self {
-        Self::Other(format!(
+        Self::other(format!(
             "what answers at {place} is no S3 server (it {how}); check the endpoint, its path too"
         ))
     }
 
     fn wrong_region(place: &str, detail: &str) -> Self {
-        Self::Other(format!(
-            "the store is in another region than requests are signed for ({detail}); {REGION} ({place})"
+        Self::other(format!(
+            "the store is in another region than requests are signed for ({detail}); {} ({place})",
+            Remedy::Region
         ))
+        .with(Remedy::Region)
     }
 
     /// The error for a refusal whose cause is known from the status, code or headers of the answer. Its text says what to
     /// do.
-    fn of_answer(place: &str, answer: &Outcome) -> Option<Self> {
+    fn of_answer(config: &Config, answer: &Outcome) -> Option<Self> {
+        let place = &config.describe();
         if answer.is_out_of_files {
             return Some(Self::out_of_files());
         }
@@ -134,19 +172,17 @@ impl StorageError {
             let target = Url::parse(&format!("{scheme}{location}"));
             let host = target.as_ref().map(|target| &target[..Position::AfterPort]).unwrap_or_default();
             // A redirect within the same host leads to a login page.
-            let is_here = |word: &str| {
-                word.strip_prefix(host).is_some_and(|rest| rest.is_empty() || rest.starts_with(['/', ',']))
-            };
-            if host.is_empty() || place.split(' ').any(is_here) {
+            let is_here = config.endpoint.as_ref().is_some_and(|own| &own[..Position::AfterPort] == host);
+            if host.is_empty() || is_here {
                 return Some(Self::no_s3_server(place, &format!("redirects to {location}")));
             }
-            return Some(Self::Other(format!(
+            return Some(Self::other(format!(
                 "{place} redirects to {host}, where signed requests are not sent; if the store is there, give that as \
                  the endpoint"
             )));
         }
         // On AWS, some kinds of credentials renew themselves.
-        let renewing = match place.contains("on AWS S3") {
+        let renewing = match config.endpoint.is_none() {
             true => "; those of a profile, SSO or an instance role renew themselves",
             false => "",
         };
@@ -158,12 +194,18 @@ impl StorageError {
                 return Some(Self::wrong_region(place, &said));
             }
             "NoSuchBucket" => {
-                return Some(Self::Other(format!("no {place}; {CREATE_BUCKET}")));
+                return Some(
+                    Self::other(format!("no {place}; {}", Remedy::CreateBucket)).with(Remedy::CreateBucket),
+                );
             }
             "SecondLevelDomainForbidden" | "VirtualHostDomainRequired" => {
-                return Some(Self::Other(format!(
-                    "{place} wants the bucket in the host's name ({said}); {VIRTUAL_ADDRESSING}"
-                )));
+                return Some(
+                    Self::other(format!(
+                        "{place} wants the bucket in the host's name ({said}); {}",
+                        Remedy::VirtualAddressing
+                    ))
+                    .with(Remedy::VirtualAddressing),
+                );
             }
             "InvalidToken" | "InvalidTokenId" => format!(
                 "the store rejects the credentials ({said}): temporary keys for {place} need their token in \
@@ -189,24 +231,27 @@ impl StorageError {
             _ => {
                 let status = redirect?;
                 let said = if said.is_empty() { said } else { format!(" ({said})") };
-                return Some(Self::Other(format!(
+                return Some(Self::other(format!(
                     "{place} answers {status}{said}, a redirect that doesn't say where to; check the endpoint, and \
-                     on AWS {REGION}"
-                )));
+                     on AWS {}",
+                    Remedy::Region
+                )).with(Remedy::Region));
             }
         };
-        Some(Self::Credentials(text))
+        Some(StorageError::Credentials(text).into())
     }
+}
 
+impl StorageError {
     /// The error for a failed request whose cause is known and won't go away by itself.
-    pub(crate) fn of_failure(place: &str, error: &(dyn Error + 'static)) -> Option<Self> {
-        Self::of_answer(place, &RequestFailed::among_causes(error)?.outcome)
+    pub(crate) fn of_failure(config: &Config, error: &(dyn Error + 'static)) -> Option<Self> {
+        Some(Diagnosis::of_answer(config, &RequestFailed::among_causes(error)?.outcome)?.error)
     }
 
     /// The error for a failed request; `what` describes the request.
-    pub(crate) fn of_request(place: &str, what: &str, error: &object_store::Error) -> Self {
-        Self::of_failure(place, error)
-            .unwrap_or_else(|| Self::Other(format!("{what} on {place}: {}", one_line(error))))
+    pub(crate) fn of_request(config: &Config, what: &str, error: &object_store::Error) -> Self {
+        Self::of_failure(config, error)
+            .unwrap_or_else(|| Self::Other(format!("{what} on {}: {}", config.describe(), one_line(error))))
     }
 
     pub(super) fn from_object_store(error: object_store::Error) -> Self {
@@ -325,9 +370,10 @@ mod tests {
     #[test]
     fn credentials_that_renew_themselves_are_advised_where_there_are_any() {
         let answer = Outcome { code: Some("ExpiredToken".to_owned()), ..Outcome::default() };
-        let expired = |place: &str| StorageError::of_answer(place, &answer).unwrap().to_string();
-        assert!(expired("bucket `b` on AWS S3 in eu-west-1").contains("SSO"));
-        assert!(!expired("bucket `b` at http://127.0.0.1:9000").contains("SSO"));
+        let expired = |config: &Config| Diagnosis::of_answer(config, &answer).unwrap().error.to_string();
+        let server = Config::of_server("http://127.0.0.1:9000", "bucket", "key", "secret").unwrap();
+        assert!(!expired(&server).contains("SSO"));
+        assert!(expired(&Config { endpoint: None, ..server }).contains("SSO"));
     }
 
     #[test]

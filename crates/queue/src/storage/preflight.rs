@@ -175,7 +175,7 @@ pub(super) async fn cleaned_up(
 }
 
 pub(super) fn refused(store: &Store, what: &str, error: Error) -> StorageError {
-    StorageError::of_request(&store.config().describe(), what, &error)
+    StorageError::of_request(store.config(), what, &error)
 }
 
 /// Describes how many objects are left below `prefix`; without the number if listing them takes longer than [`STOP_GRACE`].

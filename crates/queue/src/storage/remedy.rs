@@ -1,5 +1,7 @@
-//! The phrases by which errors point to a setting. Errors travel as text, through delta-rs too, so a program that offers
-//! these settings finds them by these constants and puts in the names of its own options.
+//! The settings that errors point to, and the words by which they do.
+
+use std::fmt;
+use std::sync::OnceLock;
 
 /// No endpoint is configured.
 pub const ENDPOINT: &str = "configure an endpoint";
@@ -19,3 +21,75 @@ pub const TRUST_AUTHORITY: &str = "trust the authority that signed its certifica
 pub const REQUEST_TIMEOUT: &str = "(the request timeout)";
 /// The limit of all attempts of a request.
 pub const RETRY_TIMEOUT: &str = "(the retry timeout)";
+
+/// A change of settings that removes the cause of an error. It displays as the words that the error has for it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Remedy {
+    /// Give the store's endpoint.
+    Endpoint,
+    /// Give a bucket.
+    Bucket,
+    /// Give fixed keys, or use the AWS default chain.
+    AwsBackend,
+    /// Give the region that the bucket is in.
+    Region,
+    /// Create the bucket.
+    CreateBucket,
+    /// Put the bucket in the host name.
+    VirtualAddressing,
+    /// Trust the issuer of the server's certificate.
+    TrustAuthority,
+    /// Allow one attempt of a request more time.
+    RequestTimeout,
+    /// Allow all attempts of a request more time.
+    RetryTimeout,
+    /// Wait longer for a store that doesn't answer.
+    StallTimeout,
+    /// Allow writing to a table that s3mq didn't create.
+    AppendToExisting,
+    /// Send no keys to a table that was created without them.
+    NoKeys,
+    /// Read past versions that remove rows.
+    IgnoreRemoves,
+    /// Keep messages longer.
+    LongerRetention,
+}
+
+/// A program's own words for a remedy; `None` leaves the library's.
+type Wording = fn(Remedy) -> Option<&'static str>;
+
+static WORDING: OnceLock<Wording> = OnceLock::new();
+
+impl Remedy {
+    /// Has the errors of this process name the program's own settings, such as its command-line options. An error is worded
+    /// when it arises, so call this first. Only the first call counts.
+    pub fn set_wording(wording: fn(Remedy) -> Option<&'static str>) {
+        let _ = WORDING.set(wording);
+    }
+
+    pub(crate) fn words(self) -> &'static str {
+        WORDING.get().and_then(|wording| wording(self)).unwrap_or(match self {
+            Self::Endpoint => ENDPOINT,
+            Self::Bucket => BUCKET,
+            Self::AwsBackend => AWS_BACKEND,
+            Self::Region => REGION,
+            Self::CreateBucket => CREATE_BUCKET,
+            Self::VirtualAddressing => VIRTUAL_ADDRESSING,
+            Self::TrustAuthority => TRUST_AUTHORITY,
+            Self::RequestTimeout => REQUEST_TIMEOUT,
+            Self::RetryTimeout => RETRY_TIMEOUT,
+            Self::StallTimeout => "set a longer stall timeout",
+            Self::AppendToExisting => "set append_to_existing to write there all the same",
+            Self::NoKeys => "send no keys, or use another table",
+            Self::IgnoreRemoves => "ignore_removes reads on, and delivers rewritten rows again",
+            Self::LongerRetention => "set a longer retention",
+        })
+    }
+}
+
+impl fmt::Display for Remedy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.words())
+    }
+}

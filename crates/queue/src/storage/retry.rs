@@ -29,7 +29,7 @@ use super::counting::RequestCounts;
 use super::error::{compact, one_line, refusal};
 use super::listing::listing;
 use super::observed_reads::{ObservedReads, Whole};
-use super::remedy::{REQUEST_TIMEOUT, RETRY_TIMEOUT};
+use super::remedy::Remedy;
 use super::xml::ErrorBody;
 
 /// The longest pause before the first retry.
@@ -360,7 +360,9 @@ impl RetryingStore {
         let [one, all] =
             [self.config.request_timeout, self.config.retry_timeout].map(|limit| limit.as_secs_f64());
         format!(
-            "; an attempt may take {one} s {REQUEST_TIMEOUT}, and all of a request together {all} s {RETRY_TIMEOUT}"
+            "; an attempt may take {one} s {}, and all of a request together {all} s {}",
+            Remedy::RequestTimeout,
+            Remedy::RetryTimeout
         )
     }
 }

@@ -187,8 +187,7 @@ pub(crate) fn check_columns(
 ) -> Result<(), QueueError> {
     let has = OptionalColumn::of(metadata);
     let Some(missing) = columns.iter().find(|column| !has.contains(column)) else { return Ok(()) };
-    let reason = Obstacle::MissingColumn(*missing).to_string();
-    Err(QueueError::Unsupported { action: "write to", place: lake.describe(), reason })
+    Err(Obstacle::MissingColumn(*missing).at(lake.describe()))
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use url::{Host, Url};
 
 use self::aws::AwsSettings;
 use super::http::Trust;
-use super::remedy;
+use super::remedy::Remedy;
 
 /// The kind of store, which decides which environment variables configure it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -143,16 +143,16 @@ impl Config {
         environment: impl Fn(&str) -> Option<String>,
     ) -> Result<Self, ConfigError> {
         let get = |name: &str| environment(name).filter(|value| !value.is_empty());
-        let require = |given: &Option<String>, variable: &'static str, remedy: &'static str| {
-            given.clone().or_else(|| get(variable)).ok_or(ConfigError::Missing(variable, remedy))
+        let require = |given: &Option<String>, variable: &'static str, remedy: Remedy| {
+            given.clone().or_else(|| get(variable)).ok_or(ConfigError::Missing(variable, remedy.words()))
         };
-        let bucket = |variable| require(&overrides.bucket, variable, remedy::BUCKET);
+        let bucket = |variable| require(&overrides.bucket, variable, Remedy::Bucket);
         let aws = if backend == Backend::S3 { AwsSettings::read(get) } else { AwsSettings::default() };
         let (endpoint, bucket, region, credentials) = match backend {
             Backend::Minio => {
-                let key = |variable| require(&None, variable, remedy::AWS_BACKEND);
+                let key = |variable| require(&None, variable, Remedy::AwsBackend);
                 (
-                    Some(require(&overrides.endpoint, "MINIO_S3_ENDPOINT", remedy::ENDPOINT)?),
+                    Some(require(&overrides.endpoint, "MINIO_S3_ENDPOINT", Remedy::Endpoint)?),
                     bucket("MINIO_S3_BUCKET")?,
                     get("MINIO_S3_REGION"),
                     Credentials::Static {
