@@ -68,6 +68,8 @@ pub use lease::{Lease, LeaseError};
 pub use log::entry::{EndOfStream, Origin, ProducerEpoch};
 pub use log::lake::{Discovery, Lake};
 pub use log::subscription_keys::SubscriptionName;
+#[doc(hidden)]
+pub use produce::cadence::Cadence;
 pub use produce::checkpointer::{Checkpoint, CheckpointBy, CheckpointOutcome};
 pub use produce::notice::Notice;
 pub use produce::preload::{PreloadOptions, Preloaded, Writers, preload, preload_as};

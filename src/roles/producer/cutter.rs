@@ -9,10 +9,7 @@ use crate::model::workload::Payload;
 use crate::model::workload::Records;
 use crate::transport::Batch;
 use s3mq_clock::Anchor;
-
-/// Limits of the retry interval while earlier batches wait for their commit. It is a tenth of the commit interval.
-const MIN_RETRY_NS: u64 = 100_000;
-const MAX_RETRY_NS: u64 = 1_000_000;
+use s3mq_queue::Cadence;
 
 /// The content of messages.
 #[derive(Debug)]
@@ -40,13 +37,9 @@ pub(super) struct Cutter {
     pub max_batch_bytes: usize,
     /// The messages' keys, if they have any.
     pub keys: Option<Keys>,
-    pub interval_ns: u64,
     /// Whether a batch is cut as soon as it has a message.
     pub is_eager: bool,
-    /// The start of the first commit interval. The others follow without gaps.
-    pub grid_start_ns: u64,
-    /// When the batch is cut next.
-    pub boundary_ns: u64,
+    pub cadence: Cadence,
 }
 
 /// The queue takes no more batches. It returns the reason itself.
@@ -93,31 +86,24 @@ impl Cutter {
 
     /// When [`cut_if_due`](Self::cut_if_due) has something to do, even without a new message.
     pub(super) fn next_cut_ns(&self) -> u64 {
-        if self.is_eager && self.batch.is_empty() { u64::MAX } else { self.boundary_ns }
+        if self.is_eager && self.batch.is_empty() { u64::MAX } else { self.cadence.boundary_ns() }
     }
 
     /// Cuts the batch if its interval is over and all earlier batches are far enough. Otherwise, it keeps growing.
     pub(super) fn cut_if_due(&mut self, now_ns: u64) -> Result<(), Gone> {
-        if now_ns < self.boundary_ns && !self.is_eager {
+        if now_ns < self.cadence.boundary_ns() && !self.is_eager {
             return Ok(());
         }
-        if self.batch.is_empty() {
-            self.start_interval(now_ns);
-            return Ok(());
-        }
-        if self.batches.is_closed() {
+        if !self.batch.is_empty() && self.batches.is_closed() {
             return Err(Gone);
         }
         // If the queue has ended, send it the batch all the same: appending the batch returns the queue's error.
-        let goes_on = self.committing.has_changed().is_ok();
-        if goes_on && *self.committing.borrow() < self.cut {
-            self.boundary_ns = now_ns + (self.interval_ns / 10).clamp(MIN_RETRY_NS, MAX_RETRY_NS);
+        let is_held_up = self.committing.has_changed().is_ok() && *self.committing.borrow() < self.cut;
+        if !self.cadence.closes(now_ns, self.batch.is_empty(), is_held_up) {
             return Ok(());
         }
         let batch = self.take();
-        self.batches.try_send(batch).map_err(|_| Gone)?;
-        self.start_interval(now_ns);
-        Ok(())
+        self.batches.try_send(batch).map_err(|_| Gone)
     }
 
     /// Closes the batch and sends it to the queue, waiting for room.
@@ -130,12 +116,6 @@ impl Cutter {
         let sent = self.batches.blocking_send(batch).map_err(|_| Gone);
         self.held_up_ns += s3mq_clock::monotonic_ns() - waits_from_ns;
         sent
-    }
-
-    /// Sets the next boundary: the end of the commit interval that `now_ns` is in.
-    fn start_interval(&mut self, now_ns: u64) {
-        let grid_ns = self.interval_ns;
-        self.boundary_ns = self.grid_start_ns + ((now_ns - self.grid_start_ns) / grid_ns + 1) * grid_ns;
     }
 
     /// Closes and returns the batch, and replaces it by an empty one with room for as much.

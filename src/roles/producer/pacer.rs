@@ -16,6 +16,7 @@ use crate::model::workload::Schedule;
 use crate::model::workload::Share;
 use crate::transport::Batch;
 use s3mq_clock::Anchor;
+use s3mq_queue::Cadence;
 
 /// How often due messages are handed over.
 const TICK_NS: u64 = 1_000_000;
@@ -74,15 +75,12 @@ impl Pacer {
 
     fn run_with(self, is_eager: bool) -> Paced {
         let ahead_ns = match self.schedule {
-            // Multiples of the interval in Unix time are the same for all producers, whenever each was started.
             _ if self.commits_together => {
-                let interval_us = (self.interval_ns / 1_000).max(1) as i64;
-                self.anchor.at_us(self.start_ns).rem_euclid(interval_us) as u64 * 1_000
+                Cadence::into_shared_interval_ns(&self.anchor, self.start_ns, self.interval_ns)
             }
             Schedule::Paced { arrival, share, .. } => share.commit_offset_ns(arrival, self.interval_ns),
             Schedule::Flood { .. } | Schedule::FloodFor(_) => 0,
         };
-        let grid_start_ns = self.start_ns.saturating_sub(ahead_ns);
         let mut cutter = Cutter {
             batch: Batch::default(),
             handed_over_us: 0,
@@ -90,10 +88,8 @@ impl Pacer {
             anchor: self.anchor.clone(),
             max_batch_bytes: self.max_batch_bytes,
             keys: self.keys,
-            interval_ns: self.interval_ns.max(1),
             is_eager,
-            grid_start_ns,
-            boundary_ns: grid_start_ns + self.interval_ns,
+            cadence: Cadence::new(self.start_ns.saturating_sub(ahead_ns), self.interval_ns),
             batches: self.batches.clone(),
             cut: 0,
             committing: self.committing.clone(),
@@ -117,7 +113,7 @@ impl Pacer {
         // The last messages don't wait for the end of their commit interval, unless they would take another producer's turn:
         // a consumer that polls once a turn would find that producer's commit late.
         if takes_turns && paced.is_through && paced.elapsed_ns > interval_ns && !cutter.batch.is_empty() {
-            wait_until(cutter.boundary_ns, &stop);
+            wait_until(cutter.cadence.boundary_ns(), &stop);
         }
         let _ = cutter.cut();
         Paced { held_up_ns: cutter.held_up_ns, ..paced }

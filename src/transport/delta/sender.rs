@@ -7,17 +7,17 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 use super::link::Link;
-use crate::model::config::AUTO_INTERVAL;
 use crate::model::events::{CheckpointCounts, Mark, MarkKind, Requests};
 use crate::transport::{Acknowledged, Health, Sender, Sent};
-use s3mq_queue::{Batch, Checkpoint, CheckpointOutcome, Lake, Notice, Producer, ProducerOptions, QueueError};
+use s3mq_queue::{
+    Batch, Cadence, Checkpoint, CheckpointOutcome, Lake, Notice, Producer, ProducerOptions, QueueError,
+};
 
 pub(crate) struct TableSender {
     queue: Producer,
     link: Link,
     notices: Notices,
-    /// Whether a batch waits for the commit of the last one.
-    is_auto: bool,
+    far_enough: watch::Receiver<u64>,
     /// Work that ends with the sender.
     pub(super) background: JoinSet<()>,
 }
@@ -28,8 +28,7 @@ impl TableSender {
         options: ProducerOptions,
         commit_interval: Duration,
     ) -> Result<Self, QueueError> {
-        // Without an interval to speak of, batches that overlap would load the store until each request is slow.
-        let is_auto = commit_interval <= AUTO_INTERVAL && options.group_commit.is_none();
+        let is_in_group = options.group_commit.is_some();
         let (notice, received) = mpsc::unbounded_channel();
         let queue = Producer::open(lake, ProducerOptions { notices: Some(notice), ..options }).await?;
         let notices = Notices {
@@ -38,10 +37,10 @@ impl TableSender {
             checkpoint_requests: Requests::default(),
         };
         Ok(Self {
+            far_enough: Cadence::far_enough(&queue, commit_interval, is_in_group),
             queue,
             link: Link::begin(lake, commit_interval),
             notices,
-            is_auto,
             background: JoinSet::new(),
         })
     }
@@ -56,7 +55,7 @@ impl Sender for TableSender {
     }
 
     fn backpressure(&self) -> watch::Receiver<u64> {
-        if self.is_auto { self.queue.committed() } else { self.queue.committing() }
+        self.far_enough.clone()
     }
 
     async fn send(&mut self, batch: Batch) -> Result<(), QueueError> {

@@ -1,5 +1,6 @@
 //! Producers: batches become data files, and data files become commits.
 
+pub(crate) mod cadence;
 pub(crate) mod checkpointer;
 mod group_commit;
 pub(crate) mod notice;

@@ -1,0 +1,94 @@
+//! When a batch is closed. The bench and [`QueueProducer`](crate::QueueProducer) both follow this rule, so that the figures
+//! of one hold for the other.
+//!
+//! Commit intervals follow each other without gaps. A batch is closed when its interval is over and all earlier batches are
+//! far enough; until then it grows. A full batch is closed at once.
+
+use std::time::Duration;
+
+use s3mq_clock::Anchor;
+use tokio::sync::watch;
+
+use super::producer::Producer;
+
+/// Limits of the retry interval while earlier batches wait for their commit. It is a tenth of the commit interval.
+const MIN_RETRY_NS: u64 = 100_000;
+const MAX_RETRY_NS: u64 = 1_000_000;
+
+/// The commit intervals of one producer. Times are those of the monotonic clock.
+#[derive(Clone, Copy, Debug)]
+pub struct Cadence {
+    /// The start of the first interval.
+    start_ns: u64,
+    interval_ns: u64,
+    boundary_ns: u64,
+}
+
+impl Cadence {
+    /// The shortest commit interval. With it, a batch is closed as soon as the last one is committed.
+    pub const MIN_INTERVAL: Duration = Duration::from_millis(1);
+
+    /// The default limit of a batch, in bytes; only a single message may be larger. A file of this size is stored and
+    /// fetched while the next one fills: at 400 MB/s, p99 was twice as high with 32 MiB.
+    pub const MAX_BATCH_BYTES: usize = 8 << 20;
+
+    /// Intervals from `start_ns` on.
+    pub fn new(start_ns: u64, interval_ns: u64) -> Self {
+        Self { start_ns, interval_ns: interval_ns.max(1), boundary_ns: start_ns + interval_ns }
+    }
+
+    /// How long before `now_ns` the interval of a group commit began. Multiples of the interval in Unix time are the same
+    /// for all producers, whenever each was started.
+    pub fn into_shared_interval_ns(anchor: &Anchor, now_ns: u64, interval_ns: u64) -> u64 {
+        anchor.at_us(now_ns).rem_euclid((interval_ns / 1_000).max(1) as i64) as u64 * 1_000
+    }
+
+    /// How many of a producer's batches are far enough for the next one to be closed.
+    pub fn far_enough(producer: &Producer, interval: Duration, is_in_group: bool) -> watch::Receiver<u64> {
+        // Without an interval to speak of, batches that overlap would load the store until each request is slow.
+        if interval <= Self::MIN_INTERVAL && !is_in_group {
+            producer.committed()
+        } else {
+            producer.committing()
+        }
+    }
+
+    /// When [`Cadence::closes`] is to be asked next.
+    pub fn boundary_ns(&self) -> u64 {
+        self.boundary_ns
+    }
+
+    /// Moves on to the interval that `now_ns` is in.
+    pub fn start_interval(&mut self, now_ns: u64) {
+        let passed = now_ns.saturating_sub(self.start_ns) / self.interval_ns;
+        self.boundary_ns = self.start_ns + (passed + 1) * self.interval_ns;
+    }
+
+    /// Whether a batch whose interval is over is closed now. `is_held_up` says that an earlier one isn't far enough.
+    pub fn closes(&mut self, now_ns: u64, is_empty: bool, is_held_up: bool) -> bool {
+        if is_held_up && !is_empty {
+            self.boundary_ns = now_ns + (self.interval_ns / 10).clamp(MIN_RETRY_NS, MAX_RETRY_NS);
+            return false;
+        }
+        self.start_interval(now_ns);
+        !is_empty
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MS: u64 = 1_000_000;
+
+    #[test]
+    fn a_batch_that_is_held_up_does_not_shift_later_intervals() {
+        let mut cadence = Cadence::new(7 * MS, 100 * MS);
+        assert!(!cadence.closes(107 * MS, true, true));
+        assert_eq!(cadence.boundary_ns(), 207 * MS);
+        assert!(!cadence.closes(207 * MS, false, true));
+        assert_eq!(cadence.boundary_ns(), 208 * MS);
+        assert!(cadence.closes(350 * MS, false, false));
+        assert_eq!(cadence.boundary_ns(), 407 * MS);
+    }
+}
