@@ -12,18 +12,22 @@ use crate::store::{ACCESS_KEY, SECRET_KEY, Store};
 use s3mq_queue::storage;
 
 /// They only have to compile.
-#[allow(dead_code)]
+#[allow(dead_code, unused_variables)]
 #[rustfmt::skip]
 #[path = "../released"]
-mod examples {
+mod programs {
     #[path = "4b0107a/examples/consumer.rs"] mod first_consumer;
     #[path = "4b0107a/examples/producer.rs"] mod first_producer;
     #[path = "47941dd/examples/consumer.rs"] mod second_consumer;
     #[path = "47941dd/examples/producer.rs"] mod second_producer;
     #[path = "47941dd/examples/subscription.rs"] mod second_subscription;
+    #[path = "1f31d85/examples/consumer.rs"] mod third_consumer;
+    #[path = "1f31d85/examples/producer.rs"] mod third_producer;
+    #[path = "1f31d85/examples/subscription.rs"] mod third_subscription;
+    #[path = "1f31d85/types.rs"] mod third_types;
 }
 
-const RELEASES: [&str; 2] = ["4b0107a", "47941dd"];
+const RELEASES: [&str; 3] = ["4b0107a", "47941dd", "1f31d85"];
 const SHORT_BENCH: &str = "bench --rate 100 --seconds-to-stream 1 --autocommit-duration-ms 100 --quiet";
 
 fn released(release: &str, name: &str) -> PathBuf {
@@ -174,15 +178,15 @@ fn released_fields_and_columns_are_written() {
 
 #[test]
 fn released_results_are_reported_compared_and_merged() {
-    let report = with_results("report 4b0107a 47941dd").run();
-    report.exits(0).check(report.stdout.matches("100 messages/s are sustained").count() == 2, "the answers");
+    let report = with_results("report 4b0107a 47941dd 1f31d85").run();
+    report.exits(0).check(report.stdout.matches("100 messages/s are sustained").count() == 3, "the answers");
     let page = report.read("report.html");
     report.check(page.contains("begun unknown"), "when the first began");
     report.check(
         page.matches("<td>unknown</td>").count() == 2,
         "its stage `queued` and its throttled requests",
     );
-    with_results("compare 4b0107a 47941dd").run().exits(0);
+    with_results("compare 4b0107a 47941dd,1f31d85").run().exits(0);
     let merged = with_results("merge 4b0107a/100.hlog 47941dd/100.hlog").run();
     merged.exits(0).check(merged.stdout.contains(" 470 "), "the messages of both");
 }
@@ -195,10 +199,13 @@ fn the_reference_results_are_reported() {
 #[test]
 fn released_results_are_a_baseline() {
     let bench =
-        with_results("bench --rate 100 --seconds-to-stream 3 --quiet --baseline 4b0107a,47941dd").run();
+        with_results("bench --rate 100 --seconds-to-stream 3 --quiet --baseline 4b0107a,47941dd,1f31d85").run();
     bench.exits(0);
-    s3mq("merge 47941dd/100.hlog benchmark-results/100.hlog").in_directory_of(&bench).run().exits(0);
-    s3mq("compare 47941dd benchmark-results").in_directory_of(&bench).run().exits(0);
+    for release in &RELEASES[1..] {
+        let merge = s3mq(&format!("merge {release}/100.hlog benchmark-results/100.hlog"));
+        merge.in_directory_of(&bench).run().exits(0);
+        s3mq(&format!("compare {release} benchmark-results")).in_directory_of(&bench).run().exits(0);
+    }
 }
 
 #[test]
@@ -232,7 +239,7 @@ fn a_newer_format_is_refused_by_name() {
 
 #[test]
 fn released_tables_are_appended_to_and_read_whole() {
-    for (release, producers, messages) in [("4b0107a", 1, 200), ("47941dd", 3, 250)] {
+    for (release, producers, messages) in [("4b0107a", 1, 200), ("47941dd", 3, 250), ("1f31d85", 3, 250)] {
         let store = with_table(release);
         store.s3mq("producer --lake-path table --rate max --messages 10 --producer-id 9").run().exits(0);
         let consumer = store.s3mq(&format!("consumer --lake-path table --producers {}", producers + 1)).run();
@@ -242,16 +249,16 @@ fn released_tables_are_appended_to_and_read_whole() {
 
 #[test]
 fn released_subscriptions_go_on_where_they_were() {
-    let store = with_table("47941dd");
-    for name in ["exclusive", "key_shared"] {
+    for (release, name) in RELEASES[1..].iter().flat_map(|one| [(one, "exclusive"), (one, "key_shared")]) {
+        let store = with_table(release);
         let of_it = |command: &str| store.s3mq(&format!("{command} --lake-path table --subscription {name}"));
         let backlog = || {
             let stats = of_it("stats --json").run();
             serde_json::from_str::<Value>(&stats.exits(0).stdout).unwrap()["backlog"].take()
         };
-        assert_eq!(backlog(), 50, "{name}");
+        assert_eq!(backlog(), 50, "{release}: {name}");
         let consumer = of_it("consumer --expected-messages 50").args(["--subscription-type", name]).run();
         consumer.exits(0).check(consumer.event("consumed")["received"] == 50, name);
-        assert_eq!(backlog(), 0, "{name}");
+        assert_eq!(backlog(), 0, "{release}: {name}");
     }
 }
