@@ -22,5 +22,7 @@ mod transport;
 
 #[doc(hidden)]
 pub use compat::names::{queue, storage};
-pub use compat::paths::*;
+pub use compat::{consumer, events, producer, report};
+pub use model::{config, units};
+pub use system::machine;
 pub use tokio_util::sync::CancellationToken;

@@ -180,7 +180,7 @@ impl Sweep<'_> {
             if files.consumers.len() > 1 {
                 files.add_up(&timeline.cumulative)?;
             }
-            PartialFile::write_whole(&files.json, &crate::model::result::step_json(&config.info, &step))?;
+            PartialFile::write_whole(&files.json, &output::rate_json(&config.info, &step))?;
             self.console.step_ended(&step, &timeline.rows);
             if config.output.json {
                 say_json(&output::summary_json(&config.info, &step));

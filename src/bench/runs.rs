@@ -213,7 +213,7 @@ pub(super) fn resume(config: &mut Config) -> Result<Vec<StepReport>, Failure> {
             first.run.get("begun").and_then(|begun| begun.as_str()).unwrap_or_default().to_owned();
     }
     let mut versions = finished.iter().filter_map(|result| result.run.get("version")?.as_str());
-    if let Some(version) = versions.find(|version| *version != config.info.version) {
+    if let Some(version) = versions.find(|version| **version != config.info.version) {
         console::warn(&format!(
             "--resume keeps rates that s3mq {version} measured; leave it out to measure all with this version"
         ));

@@ -19,7 +19,7 @@ pub(super) struct FaultArgs {
     faults: Option<PathBuf>,
 
     #[command(flatten)]
-    delays: DelayArgs,
+    pub(super) delays: DelayArgs,
 }
 
 impl FaultArgs {

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
+use super::events::{Consumed, Event, pass_on};
 use crate::measure::{PercentileRow, Percentiles, Sample};
 use crate::model::config::SubscriptionConfig;
-use crate::model::events::{Consumed, Event};
+use crate::model::events;
 use crate::roles::consumer::{self, Settings};
 use crate::transport::Until;
 use crate::transport::delta::{self, Rows};
@@ -81,8 +82,8 @@ pub trait Sink {
 impl<S: Sink> consumer::Sink for S {
     type Batch = Rows;
 
-    fn report(&mut self, event: Event) {
-        Sink::report(self, event);
+    fn report(&mut self, event: events::Event) {
+        pass_on(event, |event| Sink::report(self, event));
     }
 
     fn first_message(&mut self, bytes: usize, store_server: Option<String>) -> io::Result<()> {
@@ -133,7 +134,7 @@ pub async fn run(
         interval: config.interval,
         percentiles: config.percentiles,
     };
-    let report = |event| sink.report(event);
+    let report = |event| pass_on(event, |event| sink.report(event));
     let receiver =
         delta::receiver(lake, config.queue, config.subscription, config.commit_interval, &stop, report)
             .await?;

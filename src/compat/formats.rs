@@ -4,12 +4,8 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use crate::model::result::RunInfo;
+use crate::model::result::{FORMAT_FIELD, RunInfo, readable_format};
 
-/// The version of the results that this build writes.
-pub(crate) const FORMAT_VERSION: u64 = 3;
-/// The field that has the version, in `{rate}.json` and in the run comment of an interval log.
-pub(crate) const FORMAT_FIELD: &str = "format_version";
 /// The first format that counts throttled requests.
 pub(crate) const COUNTS_THROTTLED: u64 = 2;
 /// What is shown in place of a value that a format lacks.
@@ -28,22 +24,11 @@ const LATER_SETTINGS: [&str; 9] = [
     "store_model.notifications",
 ];
 
-/// The version that a file states, or why this build can't read the file.
-pub(crate) fn readable(version: &Value) -> Result<u64, String> {
-    match version.as_u64() {
-        Some(version @ 1..=FORMAT_VERSION) => Ok(version),
-        Some(0) | None => Err(format!("its {FORMAT_FIELD}, {version}, is no version; run the bench again")),
-        Some(_) => Err(format!(
-            "it has {FORMAT_FIELD} {version}, and this s3mq reads up to {FORMAT_VERSION}; upgrade s3mq"
-        )),
-    }
-}
-
 /// Gives a `{rate}.json` the shape of the present format, and returns the format that it was written in. What is no result
 /// is left for deserialization to refuse.
 pub(crate) fn upgrade(file: &mut Value) -> Result<u64, String> {
     let format = match file.get(FORMAT_FIELD) {
-        Some(version) => readable(version)?,
+        Some(version) => readable_format(version)?,
         None if file.pointer("/result/producers").is_some() => 2,
         None => 1,
     };
@@ -109,7 +94,7 @@ fn upgrade_first_result(result: &mut Value) {
 }
 
 /// Adds those of `fields` that the object at `pointer` lacks.
-pub(super) fn fill(json: &mut Value, pointer: &str, fields: Value) {
+fn fill(json: &mut Value, pointer: &str, fields: Value) {
     if let (Some(Value::Object(object)), Value::Object(fields)) = (json.pointer_mut(pointer), fields) {
         for (name, value) in fields {
             object.entry(name).or_insert(value);

@@ -4,10 +4,8 @@ use std::fmt;
 use std::str::FromStr;
 
 use clap::{Arg, Command};
-use serde_json::{Value, json};
 use toml::Table;
 
-use super::formats::fill;
 use s3mq_server::read_toml;
 
 pub use s3mq_queue::{self as queue, storage};
@@ -95,8 +93,12 @@ impl DelayArgs {
 
     /// The flag with its values, which ends the name of a store's faults; `None` if nothing is delayed.
     pub(crate) fn name(&self) -> Option<String> {
-        let delays: Vec<_> = self.in_effect().map(Delay::to_string).collect();
-        (!delays.is_empty()).then(|| format!("{DELAY_FLAG}{}", delays.join(",")))
+        self.in_effect().next().map(|_| format!("{DELAY_FLAG}{}", self.values()))
+    }
+
+    /// `run.delays` and the column `delays`.
+    pub(crate) fn values(&self) -> String {
+        self.in_effect().map(Delay::to_string).collect::<Vec<_>>().join(",")
     }
 
     /// The text of a fault file with the delays as its last rules.
@@ -117,22 +119,7 @@ impl DelayArgs {
     }
 }
 
-/// `run.delays` and the column `delays`: the values of `--delay` in the name of a store's faults.
-pub(crate) fn delays(faults: &str) -> &str {
+/// The values of `--delay` in the name of a store's faults.
+pub(super) fn delays(faults: &str) -> &str {
     faults.rsplit_once(DELAY_FLAG).map_or("", |(_, delays)| delays)
-}
-
-/// Adds the deprecated fields to a `{rate}.json`.
-pub(crate) fn add_earlier_fields(file: &mut Value) {
-    let faults = file["run"]["faults"]["file"].as_str().unwrap_or_default();
-    let (result, first) = (&file["result"], &file["result"]["producers"][0]);
-    let earlier = [
-        ("/run", json!({ "delays": delays(faults) })),
-        ("/result/producer", json!({ "producer": first["producer"], "epoch": first["epoch"] })),
-        ("/result/producer", json!({ "effort": result["producer"]["resources"] })),
-        ("/result/consumer", json!({ "effort": result["consumer"]["resources"] })),
-    ];
-    for (pointer, fields) in earlier {
-        fill(file, pointer, fields);
-    }
 }

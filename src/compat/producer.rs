@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
-use crate::model::events::{Event, Produced};
+use super::events::{Event, Produced, pass_on};
 use crate::roles::producer::{Settings, produce};
 use crate::transport::delta::TableSender;
 use s3mq_queue::{Lake, ProducerOptions, QueueError};
@@ -69,5 +69,5 @@ pub async fn run<Error: From<QueueError>>(
     let sender = TableSender::open(lake, config.queue, config.commit_interval).await?;
     report(Event::Ready);
     let start_ns = stop.run_until_cancelled(start).await.transpose()?;
-    Ok(produce(&settings, sender, &stop, start_ns, report).await?)
+    Ok(produce(&settings, sender, &stop, start_ns, |event| pass_on(event, &mut report)).await?)
 }

@@ -16,10 +16,10 @@ pub use s3mq_queue::storage::{Purpose, RequestRow, StoreClock};
 pub use s3mq_queue::storage::{Requests, StoreStalls};
 pub use s3mq_queue::{Activity, Discovery, Maintained, ProducerEpoch, WaitReason};
 
-/// An event, which is one line.
+/// An event, which is one line. New facts of a role go here: the public types in it were released, and stay as they are.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
-pub enum Event {
+pub(crate) enum Event {
     /// The role is connected and can begin. For a producer, the table exists.
     Ready,
     /// About once a second.

@@ -2,7 +2,7 @@
 
 pub mod config;
 pub(crate) mod cost;
-pub mod events;
+pub(crate) mod events;
 pub(crate) mod fleet;
 pub(crate) mod kafka;
 pub(crate) mod result;

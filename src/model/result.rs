@@ -1,4 +1,7 @@
 //! The result of one rate of a sweep, with its whole configuration.
+//!
+//! New facts and options go into [`RunInfo`] and [`StepReport`]. The public types in them were released, and stay as they
+//! are.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -7,8 +10,6 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
-use crate::compat::formats::FORMAT_VERSION;
-use crate::compat::names::add_earlier_fields;
 use crate::measure::LatencySummary;
 use crate::model::config::{CommitInterval, DeadlineArgs, MessageArgs, PollArgs, PollPolicy, RunArgs};
 use crate::model::cost::{Cost, Prices};
@@ -18,6 +19,22 @@ use crate::model::kafka::KafkaInfo;
 use crate::model::units::{Rate, Seconds};
 use crate::model::workload::{MAX_BATCH_BYTES, PayloadFormat};
 use crate::system::machine::Machine;
+
+/// The version of the results that this build writes. Added fields don't change it.
+pub(crate) const FORMAT_VERSION: u64 = 3;
+/// The field that has the version, in `{rate}.json` and in the run comment of an interval log.
+pub(crate) const FORMAT_FIELD: &str = "format_version";
+
+/// The version that a file states, or why this build can't read the file.
+pub(crate) fn readable_format(version: &serde_json::Value) -> Result<u64, String> {
+    match version.as_u64() {
+        Some(version @ 1..=FORMAT_VERSION) => Ok(version),
+        Some(0) | None => Err(format!("its {FORMAT_FIELD}, {version}, is no version; run the bench again")),
+        Some(_) => Err(format!(
+            "it has {FORMAT_FIELD} {version}, and this s3mq reads up to {FORMAT_VERSION}; upgrade s3mq"
+        )),
+    }
+}
 
 /// What carries the messages.
 #[derive(
@@ -79,70 +96,62 @@ impl std::fmt::Display for Verdict {
 
 /// What all rates of a sweep have in common.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-pub struct RunInfo {
+pub(crate) struct RunInfo {
     /// s3mq's version and commit.
-    #[serde(deserialize_with = "leaked")]
-    pub version: BuildText,
+    pub(crate) version: String,
     /// Version of delta-rs.
-    #[serde(deserialize_with = "leaked")]
-    pub deltalake_version: BuildText,
+    pub(crate) deltalake_version: String,
     /// How s3mq was built: `release` or `debug`.
-    #[serde(deserialize_with = "leaked")]
-    pub build_profile: BuildText,
+    pub(crate) build_profile: String,
     /// When the sweep began (RFC 3339, UTC); empty if it resumes results that don't say.
-    pub begun: String,
+    pub(crate) begun: String,
     /// The tags that the user gave.
-    pub tags: BTreeMap<String, String>,
+    pub(crate) tags: BTreeMap<String, String>,
     /// The store, without secrets.
-    pub store: String,
+    pub(crate) store: String,
     /// The cluster and the client's settings, if Kafka carried the messages. The options of tables and stores then have
     /// no meaning.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub kafka: Option<KafkaInfo>,
+    pub(crate) kafka: Option<KafkaInfo>,
     /// The number of workers that ran the roles; `None` if they ran on the machine of the bench.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub workers: Option<u16>,
+    pub(crate) workers: Option<u16>,
     /// The latency model of the store; `None` if it had none.
-    pub store_model: Option<StoreModel>,
+    pub(crate) store_model: Option<StoreModel>,
     /// The rules by which the store injected faults; `None` if it had none.
-    pub faults: Option<FaultRules>,
+    pub(crate) faults: Option<FaultRules>,
+    /// Deprecated: the values of `--delay`, which `faults` has as rules.
+    #[serde(default)]
+    pub(crate) delays: String,
     /// The deadlines of the run.
-    pub deadlines: Deadlines,
+    pub(crate) deadlines: Deadlines,
     /// The options of each rate.
     #[serde(flatten)]
-    pub run: RunArgs,
+    pub(crate) run: RunArgs,
     /// Size and format of the messages.
     #[serde(flatten)]
-    pub message: MessageArgs,
+    pub(crate) message: MessageArgs,
     /// The file with the messages; `None` if s3mq generated them.
-    pub payload_file: Option<PayloadFile>,
+    pub(crate) payload_file: Option<PayloadFile>,
     /// How the consumer polled.
     #[serde(flatten)]
-    pub poll: PollArgs,
+    pub(crate) poll: PollArgs,
     /// Pause between two polls of the fixed policy; the expected commit interval of the adaptive one.
-    pub poll_interval_ms: f64,
+    pub(crate) poll_interval_ms: f64,
     /// Whether the roles were allowed to use notifications of the store.
-    pub notifications: bool,
+    pub(crate) notifications: bool,
     /// Whether slow requests were hedged.
-    pub hedging: bool,
+    pub(crate) hedging: bool,
     /// Whether bodies were left out of request signatures.
-    pub unsigned_payload: bool,
+    pub(crate) unsigned_payload: bool,
     /// The prices of requests and storage.
-    pub prices: Prices,
+    pub(crate) prices: Prices,
     /// The conditions that rates should meet, as `--assert` and `--slo` take them.
-    pub objective: Vec<String>,
+    pub(crate) objective: Vec<String>,
     /// The price of a broker to compare with, in US dollars a month; `None` if not given.
-    pub broker_usd_per_month: Option<f64>,
+    pub(crate) broker_usd_per_month: Option<f64>,
     /// The machine of the bench. Without a fleet, the roles ran on it.
-    pub machine: Machine,
-}
-
-/// Text that is compiled into the binary. The alias keeps serde from borrowing it from its input.
-type BuildText = &'static str;
-
-/// Leaks a few bytes for each run that is read.
-fn leaked<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<BuildText, D::Error> {
-    Ok(String::deserialize(deserializer)?.leak())
+    pub(crate) machine: Machine,
 }
 
 /// A file whose records were sent as messages, repeatedly.
@@ -209,20 +218,20 @@ impl RunInfo {
     }
 
     /// Why the figures aren't those of the store itself: its model and its injected faults.
-    pub fn injected(&self) -> Vec<String> {
+    pub(crate) fn injected(&self) -> Vec<String> {
         let model = self.store_model.as_ref().map(|model| format!("modelled: {}", model.name));
         let faults = self.faults.as_ref().map(|faults| format!("faults injected: {}", faults.file));
         model.into_iter().chain(faults).collect()
     }
 
     /// Megabytes of messages (10^6 bytes, without Parquet's overhead) that were handed over per second.
-    pub fn megabytes_per_second(&self, step: &StepReport) -> Option<f64> {
+    pub(crate) fn megabytes_per_second(&self, step: &StepReport) -> Option<f64> {
         step.producer.achieved_rate.map(|rate| rate * self.mean_message_bytes() / 1e6)
     }
 
     /// How long it takes at `rate` to fill a producer's data file, in milliseconds; `None` if that is longer than the
     /// commit interval. Full files are committed before the interval is over, if the store is fast enough.
-    pub fn full_file_ms(&self, rate: Rate) -> Option<f64> {
+    pub(crate) fn full_file_ms(&self, rate: Rate) -> Option<f64> {
         let CommitInterval::Ms(interval_ms) = self.run.commit.autocommit_duration_ms else { return None };
         let bytes_a_second =
             rate.per_second() * self.mean_message_bytes() / f64::from(self.run.processes.producers);
@@ -231,55 +240,55 @@ impl RunInfo {
     }
 
     /// Mean size of a message, in bytes.
-    pub fn mean_message_bytes(&self) -> f64 {
+    pub(crate) fn mean_message_bytes(&self) -> f64 {
         self.payload_file.as_ref().map_or(self.message.bytes() as f64, |file| file.mean_bytes)
     }
 }
 
 /// The result of one rate.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-pub struct StepReport {
+pub(crate) struct StepReport {
     /// The target, in messages a second.
-    pub rate: Rate,
+    pub(crate) rate: Rate,
     /// What carried the messages. Kafka has no files, commits, stages or requests, and its only cost is
     /// `machines_usd_per_month`, which is 0 if it wasn't given.
     #[serde(default)]
-    pub transport: TransportKind,
+    pub(crate) transport: TransportKind,
     /// The hosts of the roles, if these ran on workers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub fleet: Option<FleetReport>,
+    pub(crate) fleet: Option<FleetReport>,
     /// The verdict on this rate.
-    pub verdict: Verdict,
+    pub(crate) verdict: Verdict,
     /// The cost of requests and storage.
-    pub cost: Cost,
+    pub(crate) cost: Cost,
     /// The medians of a PUT, a conditional PUT and two GETs of small objects together, before the first rate, in
     /// microseconds; `None` if they weren't measured.
-    pub round_trips_us: Option<u64>,
+    pub(crate) round_trips_us: Option<u64>,
     /// Messages planned and never committed.
-    pub unsent: u64,
+    pub(crate) unsent: u64,
     /// The start of the first interval of `{rate}.intervals.csv`, in Unix microseconds of the same clock as the raw output;
     /// `null` if the file has no rows.
-    pub timeline_start_us: Option<i64>,
+    pub(crate) timeline_start_us: Option<i64>,
     /// Events that may affect latencies, such as checkpoints, in the order in which they ended.
-    pub marks: Vec<Mark>,
+    pub(crate) marks: Vec<Mark>,
     /// The rounds of retention.
-    pub retention: Vec<MaintenanceRound>,
+    pub(crate) retention: Vec<MaintenanceRound>,
     /// The faults that the store injected, by rule; empty if it had no rules.
-    pub faults: Vec<FaultCount>,
+    pub(crate) faults: Vec<FaultCount>,
     /// The longest time that the bench process, and with it an embedded store, stood still, in seconds.
-    pub bench_pause_seconds: f64,
+    pub(crate) bench_pause_seconds: f64,
     /// How much the memory of each role grew.
-    pub rss_growth: RssGrowth,
+    pub(crate) rss_growth: RssGrowth,
     /// How a consumer's pause affected the others; `None` if none paused.
-    pub pause_effect: Option<PauseEffect>,
+    pub(crate) pause_effect: Option<PauseEffect>,
     /// The summary of all producers together.
-    pub producer: ProducerSummary,
+    pub(crate) producer: ProducerSummary,
     /// The summary of all consumers together.
-    pub consumer: ConsumerSummary,
+    pub(crate) consumer: ConsumerSummary,
     /// The result of each producer.
-    pub producers: Vec<Process<Produced>>,
+    pub(crate) producers: Vec<Process<Produced>>,
     /// The result of each consumer.
-    pub consumers: Vec<Process<Consumed>>,
+    pub(crate) consumers: Vec<Process<Consumed>>,
 }
 
 impl StepReport {
@@ -308,7 +317,7 @@ impl StepReport {
 
     /// The number of messages that all consumers together should receive: each consumer all messages of its table or, with
     /// a subscription, its share of them.
-    pub fn to_receive(&self) -> u64 {
+    pub(crate) fn to_receive(&self) -> u64 {
         let of_table = |table| self.producers.iter().filter(move |producer| producer.table == table);
         let planned = |table| of_table(table).map(|producer| producer.account.summary.planned).sum::<u64>();
         // Consumers of a subscription share the messages.
@@ -402,14 +411,4 @@ pub(crate) struct ResultFile {
     pub(crate) format_version: u64,
     pub(crate) run: RunInfo,
     pub(crate) result: StepReport,
-}
-
-/// The content of `{rate}.json`.
-pub fn step_json(info: &RunInfo, step: &StepReport) -> Vec<u8> {
-    let file = ResultFile { format_version: FORMAT_VERSION, run: info.clone(), result: step.clone() };
-    let mut file = serde_json::to_value(file).unwrap_or_default();
-    add_earlier_fields(&mut file);
-    let mut bytes = serde_json::to_vec_pretty(&file).unwrap_or_default();
-    bytes.push(b'\n');
-    bytes
 }

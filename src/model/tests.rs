@@ -22,9 +22,9 @@ pub(crate) fn info_of(flags: &str) -> RunInfo {
     let Flags { run, message, poll } =
         Flags::parse_from(["s3mq"].into_iter().chain(flags.split_whitespace()));
     RunInfo {
-        deltalake_version: "",
-        version: "",
-        build_profile: "",
+        deltalake_version: String::new(),
+        version: String::new(),
+        build_profile: String::new(),
         begun: String::new(),
         tags: Default::default(),
         store: String::new(),
@@ -32,6 +32,7 @@ pub(crate) fn info_of(flags: &str) -> RunInfo {
         workers: None,
         store_model: None,
         faults: None,
+        delays: String::new(),
         deadlines: Deadlines { requests: defaults(), drain_timeout_seconds: Seconds::whole(60) },
         poll_interval_ms: poll.policy(&run.commit).unwrap().interval().as_secs_f64() * 1e3,
         notifications: poll.poll == PollPolicy::Auto,

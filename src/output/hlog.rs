@@ -22,9 +22,9 @@ use serde::Serialize;
 use serde_json::Value;
 use strum::VariantArray;
 
-use crate::compat::formats;
 use crate::measure::{Latencies, Sample, Stage};
 use crate::model::config::{CommitArgs, PollArgs};
+use crate::model::result::{FORMAT_FIELD, readable_format};
 
 /// The unit of the values, as the first line of a log states it.
 const UNIT: &str = "latencies in microseconds";
@@ -228,8 +228,8 @@ impl HlogSum {
             log.push(b'\n');
         }
         let mut run = run_of(&log);
-        if let Some(version) = run.remove(formats::FORMAT_FIELD) {
-            formats::readable(&version).map_err(|error| format!("{name} can't be read: {error}"))?;
+        if let Some(version) = run.remove(FORMAT_FIELD) {
+            readable_format(&version).map_err(|error| format!("{name} can't be read: {error}"))?;
         }
         let refused =
             |other: &str, why: String| Err(format!("{other} and {name} are {why}; they can't be added up"));

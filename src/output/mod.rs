@@ -12,6 +12,7 @@ mod partial;
 mod plan;
 mod process_table;
 mod rate_csv;
+mod rate_json;
 mod summary_csv;
 mod table;
 #[cfg(test)]
@@ -22,5 +23,6 @@ pub(crate) use intervals_csv::intervals_csv;
 pub use partial::{PartialFile, prepare_file};
 pub(crate) use partial::{demote, discard, lock_directory, prepare_directory, promote};
 pub(crate) use rate_csv::RateCsv;
+pub(crate) use rate_json::{rate_json, rate_json_of};
 pub(crate) use summary_csv::{summary_csv, summary_json};
 pub(crate) use table::{aligned, latency_ms, runs_table};

@@ -3,7 +3,6 @@
 
 use serde_json::{Map, Value};
 
-use crate::compat::names::delays;
 use crate::model::config::{CommitInterval, value_name};
 use crate::model::events::Purpose;
 
@@ -159,7 +158,7 @@ fn columns(info: &RunInfo, step: &StepReport) -> Vec<(String, Cell)> {
         count("hedged_puts", producer.requests.attempts(Purpose::HedgedPut)),
         number("commits_notified", consumer.discovery.as_ref().map(|found| found.notified as f64), 0),
         us("round_trips", step.round_trips_us),
-        text("delays", info.faults.as_ref().map_or("", |faults| delays(&faults.file))),
+        text("delays", &info.delays),
         text("transport", &step.transport.to_string()),
         seconds("clock_uncertainty", step.uncertainty_seconds()),
     ]);

@@ -1,28 +1,10 @@
 //! A rate of which nothing was measured, in every exporter.
 
-use clap::Parser;
-
 use super::table::{log_age_table, table};
 use super::*;
 use crate::analysis::fixtures::nothing_measured;
 use crate::measure::{Percentiles, Sample};
-use crate::model::config::{DeadlineArgs, MessageArgs, PollArgs, RunArgs};
-use crate::model::cost::Prices;
-use crate::model::result::*;
-use crate::model::units::Seconds;
-use crate::system::machine::Machine;
-
-#[derive(Parser)]
-struct Flags {
-    #[command(flatten)]
-    run: RunArgs,
-    #[command(flatten)]
-    message: MessageArgs,
-    #[command(flatten)]
-    poll: PollArgs,
-    #[command(flatten)]
-    requests: DeadlineArgs,
-}
+use crate::model::tests::info_of;
 
 fn text(bytes: Vec<u8>) -> String {
     String::from_utf8(bytes).unwrap()
@@ -30,35 +12,10 @@ fn text(bytes: Vec<u8>) -> String {
 
 #[test]
 fn what_was_not_measured_is_empty_null_or_a_dash() {
-    let Flags { run, message, poll, requests } = Flags::parse_from(["s3mq", "--warmup-seconds=1"]);
-    let info = RunInfo {
-        deltalake_version: "",
-        version: "",
-        build_profile: "",
-        begun: String::new(),
-        tags: std::collections::BTreeMap::new(),
-        store: String::new(),
-        kafka: None,
-        workers: None,
-        store_model: None,
-        faults: None,
-        deadlines: Deadlines { requests, drain_timeout_seconds: Seconds::whole(60) },
-        run,
-        message,
-        payload_file: None,
-        poll,
-        poll_interval_ms: 100.0,
-        notifications: true,
-        hedging: true,
-        unsigned_payload: true,
-        prices: Prices::named("s3-standard").unwrap().unwrap(),
-        objective: Vec::new(),
-        broker_usd_per_month: None,
-        machine: Machine::this(),
-    };
+    let info = info_of("--warmup-seconds=1");
     let steps = [nothing_measured()];
 
-    let json: serde_json::Value = serde_json::from_slice(&step_json(&info, &steps[0])).unwrap();
+    let json: serde_json::Value = serde_json::from_slice(&rate_json(&info, &steps[0])).unwrap();
     let result = &json["result"];
     for field in [
         "/consumer/latency",

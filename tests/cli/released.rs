@@ -199,7 +199,8 @@ fn the_reference_results_are_reported() {
 #[test]
 fn released_results_are_a_baseline() {
     let bench =
-        with_results("bench --rate 100 --seconds-to-stream 3 --quiet --baseline 4b0107a,47941dd,1f31d85").run();
+        with_results("bench --rate 100 --seconds-to-stream 3 --quiet --baseline 4b0107a,47941dd,1f31d85")
+            .run();
     bench.exits(0);
     for release in &RELEASES[1..] {
         let merge = s3mq(&format!("merge {release}/100.hlog benchmark-results/100.hlog"));

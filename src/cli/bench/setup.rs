@@ -134,9 +134,9 @@ impl SetupArgs {
         let payload_file = self.read_payload_file()?;
         let injected = self.injected()?;
         let info = RunInfo {
-            version: VERSION,
-            deltalake_version: deltalake_version(),
-            build_profile: if cfg!(debug_assertions) { "debug" } else { "release" },
+            version: VERSION.to_owned(),
+            deltalake_version: deltalake_version().to_owned(),
+            build_profile: if cfg!(debug_assertions) { "debug" } else { "release" }.to_owned(),
             begun: now(),
             tags: self.tags.iter().cloned().collect::<BTreeMap<_, _>>(),
             store: String::new(),
@@ -144,6 +144,7 @@ impl SetupArgs {
             workers: self.fleet.workers,
             store_model: injected.model.as_ref().map(described),
             faults: injected.faults.as_ref().map(|faults| self.faults.described(faults)),
+            delays: self.faults.delays.values(),
             deadlines: Deadlines {
                 requests: self.storage.deadlines,
                 drain_timeout_seconds: self.drain_timeout_seconds,

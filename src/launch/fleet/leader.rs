@@ -66,7 +66,7 @@ impl Leader {
         say(&format!("waiting for {workers} of: s3mq worker --run {place}{kafka}"));
         let timeout = args.join_timeout_seconds.as_duration();
         let leader =
-            Self::of(Run::new(store, &place.prefix), info.version, workers.into(), timeout, payload, stop)
+            Self::of(Run::new(store, &place.prefix), &info.version, workers.into(), timeout, payload, stop)
                 .await?;
         if has_kafka { leader.require_kafka().await } else { Ok(leader) }
     }

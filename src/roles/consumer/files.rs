@@ -4,10 +4,10 @@ use std::io::{self, Write};
 use std::marker::PhantomData;
 use std::path::PathBuf;
 
-use crate::compat::formats::FORMAT_VERSION;
 use crate::measure::{PercentileRow, Sample};
 use crate::model::config::ConsumerArgs;
 use crate::model::events::Event;
+use crate::model::result::FORMAT_VERSION;
 use crate::output::{Hlog, HlogRun, PartialFile, RateCsv, prepare_file};
 use crate::transport::Delivery;
 

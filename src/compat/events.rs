@@ -1,0 +1,86 @@
+//! The events that a role reports while it runs, for `s3mq bench` and for scripts: one JSON object per line on its standard
+//! output. Every event has a field `event`. Readers must ignore events that they don't know.
+
+use serde::{Deserialize, Serialize};
+
+use crate::model::events::Event as Present;
+
+pub use crate::model::events::*;
+
+/// An event, which is one line.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(tag = "event", rename_all = "snake_case")]
+pub enum Event {
+    /// The role is connected and can begin. For a producer, the table exists.
+    Ready,
+    /// About once a second.
+    Progress {
+        /// Messages that a producer handed over or a consumer received, or versions that a preload added.
+        messages: u64,
+        /// How long the store has left requests unanswered so far, in seconds.
+        #[serde(default)]
+        unanswered_seconds: f64,
+    },
+    /// An interval of a producer's timeline is over.
+    Sent(Box<SentInterval>),
+    /// An interval of a consumer's timeline is over.
+    Received(ReceivedInterval),
+    /// Something other than messages happened that may affect their latency.
+    Mark(Mark),
+    /// A checkpoint of a table was written.
+    Checkpointed {
+        /// The version of the checkpoint.
+        version: u64,
+        /// Requests that it took, retries included.
+        requests: Requests,
+    },
+    /// A preload has added its versions to a table.
+    Preloaded {
+        /// The table's latest version.
+        last_version: u64,
+        /// Checkpoints made.
+        checkpoints: u64,
+        /// How long it took, in seconds.
+        seconds: f64,
+    },
+    /// A round of a table's retention is over.
+    Maintained(MaintenanceRound),
+    /// The state of a consumer's subscription, about once a second.
+    Subscription(Box<SubscriptionSummary>),
+    /// A producer has finished.
+    Produced(Box<Produced>),
+    /// A consumer has finished.
+    Consumed(Box<Consumed>),
+    /// The role failed. The process ends with `exit_code`.
+    Failed {
+        /// The error message, on one line.
+        error: String,
+        /// The exit code, as listed in the README.
+        exit_code: u8,
+        /// Requests of a checkpoint that failed, retries included.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        requests: Option<Requests>,
+    },
+}
+
+/// Passes an event on to `report`, if it is of a kind that was released.
+pub(super) fn pass_on(event: Present, mut report: impl FnMut(Event)) {
+    report(match event {
+        Present::Ready => Event::Ready,
+        Present::Progress { messages, unanswered_seconds } => {
+            Event::Progress { messages, unanswered_seconds }
+        }
+        Present::Sent(interval) => Event::Sent(interval),
+        Present::Received(interval) => Event::Received(interval),
+        Present::Mark(mark) => Event::Mark(mark),
+        Present::Checkpointed { version, requests } => Event::Checkpointed { version, requests },
+        Present::Preloaded { last_version, checkpoints, seconds } => {
+            Event::Preloaded { last_version, checkpoints, seconds }
+        }
+        Present::Maintained(round) => Event::Maintained(round),
+        Present::Subscription(summary) => Event::Subscription(summary),
+        Present::Produced(produced) => Event::Produced(produced),
+        Present::Consumed(consumed) => Event::Consumed(consumed),
+        Present::Failed { error, exit_code, requests } => Event::Failed { error, exit_code, requests },
+    });
+}
