@@ -1,19 +1,17 @@
 //! Two sets of runs compared, rate by rate and figure by figure.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
-use serde_json::Value;
 use strum::Display;
 
 use super::figure::{Figure, Unit};
 use super::welch::{LEVEL, LogRatio, MIN_RUNS, holm};
-use super::{RateResult, result_directories, settings};
-use crate::compat::formats;
+use super::{RateResult, Settings, Sweep, Upgrade, differing, result_directories};
 use crate::measure::Percentiles;
-use crate::model::result::Outcome;
+use crate::model::result::{Outcome, RunInfo};
 use crate::model::units::Rate;
 
 /// The figures that are compared for each rate.
@@ -35,8 +33,8 @@ impl RunSet {
     ///
     /// # Errors
     /// When one has no results, or they can't be read, on one line.
-    pub(crate) fn named(names: &str) -> Result<Self, String> {
-        Self::below(&Self::paths(names))
+    pub(crate) fn named(names: &str, upgrade: Upgrade) -> Result<Self, String> {
+        Self::below(&Self::paths(names), upgrade)
     }
 
     /// The paths in a list with commas, unless that is itself the name of one.
@@ -49,9 +47,9 @@ impl RunSet {
     }
 
     /// Reads the runs in these directories, or in their subdirectories.
-    pub(crate) fn below(given: &[PathBuf]) -> Result<Self, String> {
+    pub(crate) fn below(given: &[PathBuf], upgrade: Upgrade) -> Result<Self, String> {
         let found = given.iter().map(|directory| result_directories(directory));
-        let set = Self::of(&found.collect::<Result<Vec<_>, _>>()?.concat())?;
+        let set = Self::of(&found.collect::<Result<Vec<_>, _>>()?.concat(), upgrade)?;
         match set.runs.iter().flatten().map(|run| run.result.has_store()).collect::<BTreeSet<_>>().len() {
             2 => {
                 Err("these results are of Delta and of Kafka; compare their directories `delta`, or `kafka`"
@@ -65,16 +63,20 @@ impl RunSet {
     ///
     /// # Errors
     /// When one has no results, or they can't be read, on one line.
-    pub(crate) fn of(directories: &[PathBuf]) -> Result<Self, String> {
+    pub(crate) fn of(directories: &[PathBuf], upgrade: Upgrade) -> Result<Self, String> {
         let mut seen = BTreeSet::new();
         let mut runs = Vec::new();
         for directory in directories {
             if !seen.insert(directory.canonicalize().unwrap_or_else(|_| directory.clone())) {
                 return Err(format!("{} is given twice", directory.display()));
             }
-            runs.push(RateResult::of_directory(directory)?.0);
+            runs.push(RateResult::of_directory(directory, upgrade)?.0);
         }
         Ok(Self { runs })
+    }
+
+    pub(super) fn of_sweeps(sweeps: &[Sweep]) -> Self {
+        Self { runs: sweeps.iter().map(|sweep| sweep.rates.clone()).collect() }
     }
 
     /// The number of runs.
@@ -92,12 +94,13 @@ impl RunSet {
 
     /// When the first and the last of its runs began, as text that sorts by time.
     fn begun(&self) -> Option<[&str; 2]> {
-        let begun = || self.runs.iter().flatten().filter_map(|result| result.run.get("begun")?.as_str());
+        let begun =
+            || self.runs.iter().flatten().map(|result| result.run.begun.as_str()).filter(|at| !at.is_empty());
         Some([begun().min()?, begun().max()?])
     }
 
     /// The settings of each run.
-    fn settings(&self) -> Vec<BTreeMap<String, String>> {
+    fn settings(&self) -> Vec<Settings> {
         self.runs.iter().filter_map(|run| Some(run.first()?.settings())).collect()
     }
 
@@ -108,11 +111,10 @@ impl RunSet {
 
     /// Why this set can't be compared with planned runs of these settings and rates, as far as that is known before they
     /// are made.
-    pub(crate) fn unlike_planned(&self, run: &Value, rates: &[Rate]) -> Vec<String> {
+    pub(crate) fn unlike_planned(&self, info: &RunInfo, rates: &[Rate]) -> Vec<String> {
         let mut mine = self.settings();
-        mine.iter_mut().for_each(|settings| drop(settings.remove(STORE_SERVER)));
-        let planned = run.as_object().map(settings).unwrap_or_default();
-        let mut unlike = differences(&mine, &[planned]);
+        mine.iter_mut().for_each(|settings| settings.server = None);
+        let mut unlike = differences(&mine, &[Settings::planned(info)]);
         if !rates.iter().any(|rate| self.rates().contains(rate)) {
             unlike.push("they have no rate in common".to_owned());
         }
@@ -120,44 +122,17 @@ impl RunSet {
     }
 }
 
-/// The name of the setting that has the store's name for itself.
-pub(super) const STORE_SERVER: &str = "store_server";
-
-/// Whether a setting may differ between the runs: either it is what is compared, such as the version, or it has no effect
-/// on the figures.
-fn may_differ(setting: &str) -> bool {
-    const NAMES: [&str; 7] = [
-        "begun",
-        "version",
-        "deltalake_version",
-        "percentiles",
-        "objective",
-        "broker_usd_per_month",
-        "faults.file",
-    ];
-    NAMES.contains(&setting) || setting.starts_with("tags.")
-}
-
-/// The names of the settings that aren't the same in all runs.
-pub(super) fn differing(mut runs: Vec<BTreeMap<String, String>>) -> BTreeSet<String> {
-    formats::align(&mut runs);
-    let differs = |name: &&String| {
-        !may_differ(name) && runs.windows(2).any(|two| two[0].get(*name) != two[1].get(*name))
-    };
-    let names: BTreeSet<_> = runs.iter().flat_map(BTreeMap::keys).collect();
-    names.into_iter().filter(differs).cloned().collect()
-}
-
 /// The settings that aren't the same in all runs of both sets, with their values.
-fn differences(before: &[BTreeMap<String, String>], after: &[BTreeMap<String, String>]) -> Vec<String> {
+fn differences(before: &[Settings], after: &[Settings]) -> Vec<String> {
     let with_values = |name: String| {
         let [before, after] = [before, after].map(|runs| {
-            let values = runs.iter().map(|settings| settings.get(&name).map_or("nothing", String::as_str));
+            let values =
+                runs.iter().map(|run| run.by_name().remove(&name).unwrap_or_else(|| "nothing".to_owned()));
             Vec::from_iter(BTreeSet::from_iter(values)).join(" or ")
         });
         format!("{name}: {before}, and {after}")
     };
-    differing([before, after].concat()).into_iter().map(with_values).collect()
+    differing(&[before, after].concat(), Settings::of_figures).into_iter().map(with_values).collect()
 }
 
 /// The conclusion about a difference.

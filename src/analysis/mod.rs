@@ -14,6 +14,7 @@ mod footprint;
 pub(crate) mod plan;
 mod question;
 mod search;
+mod settings;
 mod study;
 pub(crate) mod timeline;
 mod welch;
@@ -24,33 +25,34 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
-use serde_json::{Map, Value};
+use serde_json::Value;
 
-use crate::compat::formats;
-use crate::model::result::StepReport;
+use crate::model::result::{RunInfo, StepReport};
 use crate::model::units::Rate;
 
 pub(crate) use answer::{Answer, cheapest, dominating};
 pub(crate) use assertion::{Assertion, failed, in_words, parse_objective, unmet};
 pub(crate) use blame::has_enough_to_advise;
-use compare::STORE_SERVER;
 pub(crate) use compare::{Comparison, Limit, RunSet};
 pub(crate) use figure::dollars;
 pub(crate) use footprint::{Footprint, Stored};
 pub(crate) use question::{Question, interval_name};
 pub(crate) use search::{Attempt, Found, Search};
+use settings::differing;
+pub(crate) use settings::{Lacks, Settings};
 pub(crate) use study::{Kind, Study, Sweep};
 
+/// Gives the content of a `{rate}.json` the shape that this build writes, or says why it can't be read. A command passes
+/// in the one function that knows earlier formats.
+pub(crate) type Upgrade = fn(&mut Value) -> Result<Lacks, String>;
+
 /// A rate of a finished sweep, as read from `{rate}.json`.
-#[derive(Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize)]
 pub(crate) struct RateResult {
-    /// What it was run with, with the field names of that file.
-    pub(crate) run: Map<String, Value>,
-    /// Its result.
+    pub(crate) run: RunInfo,
     pub(crate) result: StepReport,
-    /// The version of the format that it was written in.
     #[serde(skip)]
-    pub(crate) format: u64,
+    pub(crate) lacks: Lacks,
     /// The path of that file. The other files of the rate differ from it in the extension alone.
     #[serde(skip)]
     file: PathBuf,
@@ -122,12 +124,15 @@ impl RateResult {
     ///
     /// # Errors
     /// When there are none, or a file can't be read, on one line.
-    pub(crate) fn of_directory(directory: &Path) -> Result<(Vec<Self>, Vec<String>), String> {
+    pub(crate) fn of_directory(
+        directory: &Path,
+        upgrade: Upgrade,
+    ) -> Result<(Vec<Self>, Vec<String>), String> {
         let named = |error: &dyn Display| format!("cannot read {}: {error}", directory.display());
         let entries = fs::read_dir(directory).map_err(|error| named(&error))?;
         let files = entries.map(|entry| entry.map(|entry| entry.path())).collect::<Result<Vec<_>, _>>();
         let mut notes = Vec::new();
-        let mut sweeps: BTreeMap<Option<String>, Vec<(PathBuf, u64, Value)>> = BTreeMap::new();
+        let mut sweeps: BTreeMap<String, Vec<(PathBuf, Lacks, Value)>> = BTreeMap::new();
         for file in files.map_err(|error| named(&error))? {
             if file.extension().is_some_and(|extension| extension == "partial") {
                 notes.push(format!("{} is of a rate that was not finished", file.display()));
@@ -136,19 +141,19 @@ impl RateResult {
                 let cannot = |error: &dyn Display| format!("cannot read {}: {error}", file.display());
                 let text = fs::read(&file).map_err(|error| cannot(&error))?;
                 let mut json: Value = serde_json::from_slice(&text).map_err(|error| cannot(&error))?;
-                let format = formats::upgrade(&mut json).map_err(|error| cannot(&error))?;
-                let begun = json.pointer("/run/begun").and_then(Value::as_str).map(str::to_owned);
-                sweeps.entry(begun).or_default().push((file, format, json));
+                let lacks = upgrade(&mut json).map_err(|error| cannot(&error))?;
+                let begun = json["run"]["begun"].as_str().unwrap_or_default().to_owned();
+                sweeps.entry(begun).or_default().push((file, lacks, json));
             }
         }
         // A bench replaces only the files of its own rates. Other files may even be from an earlier version of s3mq.
         let (_, last) = sweeps
             .pop_last()
             .ok_or_else(|| format!("{} has no results of `s3mq bench`", directory.display()))?;
-        let of_file = |(file, format, json): (PathBuf, u64, Value)| {
+        let of_file = |(file, lacks, json): (PathBuf, Lacks, Value)| {
             let read: Self = serde_json::from_value(json)
                 .map_err(|error| format!("{} is no result of `s3mq bench`: {error}", file.display()))?;
-            Ok(Self { format, file, ..read })
+            Ok(Self { lacks, file, ..read })
         };
         let mut results = last.into_iter().map(of_file).collect::<Result<Vec<_>, String>>()?;
         results.sort_by_key(|result| result.result.rate);
@@ -175,27 +180,14 @@ impl RateResult {
         rows.map_err(|error| format!("cannot read {}: {error}", file.display()))
     }
 
-    /// What it was run with, as text by path in `{rate}.json`, such as `machine.cpu`, and the name that the store gives
-    /// itself.
-    pub(crate) fn settings(&self) -> BTreeMap<String, String> {
-        let mut settings = settings(&self.run);
-        if let Some(server) = &self.result.producer.store_server {
-            settings.insert(STORE_SERVER.to_owned(), server.clone());
-        }
-        settings
+    pub(crate) fn settings(&self) -> Settings {
+        let server = self.result.producer.store_server.clone();
+        Settings { info: self.run.clone(), server, lacks: self.lacks.clone() }
     }
 
-    /// The first setting that differs in `run`, the description of another run. When the runs began, with which
-    /// version of s3mq, and what was asserted doesn't count.
-    pub(crate) fn differs_from(&self, run: &Value) -> Option<String> {
-        // `measured_seconds` follows from other settings.
-        const IGNORED: [&str; 5] = ["begun", "version", "deltalake_version", "measured_seconds", "objective"];
-        let mut both = [settings(&self.run), run.as_object().map(settings).unwrap_or_default()];
-        formats::align(&mut both);
-        let [mine, others] = both;
-        let is_said = |name: &&String| !IGNORED.contains(&name.as_str());
-        let names = mine.keys().chain(others.keys()).filter(is_said);
-        names.into_iter().find(|name| mine.get(*name) != others.get(*name)).cloned()
+    /// The first setting that keeps a rate of `info` from being of the same sweep.
+    pub(crate) fn differs_from(&self, info: &RunInfo) -> Option<String> {
+        differing(&[self.settings(), Settings::planned(info)], Settings::of_sweep).pop_first()
     }
 
     /// Whether the files exist that a report needs, and with `raw` the one that has every message.
@@ -214,27 +206,8 @@ impl RateResult {
 /// A setting that differs between the rates of a sweep: it was resumed by another version, or its files don't say when it
 /// began, so that they may be of several benches.
 fn mixed_setting(results: &[RateResult]) -> Option<String> {
-    let (first, others) = results.split_first()?;
-    let run = Value::Object(first.run.clone());
-    let mut undated = others.iter().filter(|other| !other.run.contains_key("begun"));
-    let is_resumed = others.iter().any(|other| other.run.get("version") != run.get("version"));
-    undated.find_map(|other| other.differs_from(&run)).or_else(|| is_resumed.then(|| "version".to_owned()))
-}
-
-/// The settings of a run as text, by path.
-fn settings(run: &Map<String, Value>) -> BTreeMap<String, String> {
-    fn add(path: &str, object: &Map<String, Value>, settings: &mut BTreeMap<String, String>) {
-        for (name, value) in object {
-            let path = format!("{path}{name}");
-            match value {
-                Value::Null => {}
-                Value::Object(object) => add(&format!("{path}."), object, settings),
-                Value::String(text) => drop(settings.insert(path, text.clone())),
-                other => drop(settings.insert(path, other.to_string())),
-            }
-        }
-    }
-    let mut settings = BTreeMap::new();
-    add("", run, &mut settings);
-    settings
+    let is_resumed = results.windows(2).any(|two| two[0].run.version != two[1].run.version);
+    let undated = results.iter().filter(|result| result.run.begun.is_empty());
+    let mixed = differing(&Vec::from_iter(undated.map(RateResult::settings)), Settings::of_sweep).pop_first();
+    mixed.or_else(|| is_resumed.then(|| "version".to_owned()))
 }

@@ -2,9 +2,9 @@
 
 use super::assertion::{Assertion, unmet};
 use crate::model::config::CommitInterval;
-use crate::model::cost::Prices;
 use crate::model::kafka::KafkaInfo;
 use crate::model::result::{RunInfo, StepReport};
+use crate::model::store::{StoreKind, StoreTraits};
 use crate::model::workload::Arrival;
 
 /// The settings of a run that its answer depends on.
@@ -18,8 +18,9 @@ pub(crate) struct Question {
     pub(crate) kafka: Option<KafkaInfo>,
     /// The name of the price table.
     pub(crate) prices: String,
-    /// The description of the store.
-    pub(super) store: String,
+    /// Whether the prices are those of the store that was measured. Prices that the user gave are.
+    pub(super) is_billed: bool,
+    pub(super) store: StoreTraits,
     /// `None` if messages are kept forever.
     pub(super) retention_seconds: Option<f64>,
     /// The commit interval; `None` for `auto`.
@@ -35,7 +36,8 @@ impl Question {
             broker_usd: info.broker_usd_per_month,
             kafka: info.kafka.clone(),
             prices: info.prices.name.clone(),
-            store: info.store.clone(),
+            is_billed: info.priced_store.is_none_or(|kind| kind == info.store_traits.kind),
+            store: info.store_traits,
             retention_seconds: info.run.retention.retention.map(|kept| kept.as_f64()),
             interval_ms: match info.run.commit.autocommit_duration_ms {
                 CommitInterval::Ms(ms) => Some(ms),
@@ -74,23 +76,10 @@ impl Question {
         is_spread.then(|| percentile / 100.0 * self.file_interval_seconds(step) + trips)
     }
 
-    /// Whether the prices are those of the store that was measured. Prices that the user gave are.
-    pub(super) fn is_billed(&self, step: &StepReport) -> bool {
-        let is_at = |places: &[&str]| places.iter().any(|place| self.store.contains(place));
-        let is_table =
-            |table| Prices::named(table).ok().flatten().is_some_and(|prices| prices.name == self.prices);
-        if is_table("s3-standard") || is_table("s3-express") {
-            is_at(&[" on AWS S3", ".amazonaws.com"]) || server(step) == "AmazonS3"
-        } else {
-            !is_table("r2") || is_at(&[".r2.cloudflarestorage.com"])
-        }
-    }
-
     /// Why the figures are not those of a real store in good health; `None` if they are.
-    pub(super) fn caveat(&self, step: &StepReport) -> Option<&'static str> {
-        let says = |words| self.store.contains(words) || server(step).contains(words);
-        let is_embedded = self.store.starts_with("embedded") || server(step).starts_with("s3mq/");
-        Some(match (is_embedded, says("modelled: "), says("faults injected")) {
+    pub(super) fn caveat(&self) -> Option<&'static str> {
+        let StoreTraits { kind, is_modelled, has_faults } = self.store;
+        Some(match (kind == StoreKind::Embedded, is_modelled, has_faults) {
             (_, true, true) => {
                 "This is the embedded store with modelled times and injected faults: a simulation."
             }
@@ -103,10 +92,6 @@ impl Question {
             (false, false, false) => return None,
         })
     }
-}
-
-fn server(step: &StepReport) -> &str {
-    step.producer.store_server.as_deref().unwrap_or_default()
 }
 
 /// A commit interval with its unit: `500 ms`, `auto`.

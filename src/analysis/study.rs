@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use super::compare::differing;
 use super::search::{Attempt, Found, Search};
-use super::{Answer, Comparison, Question, RateResult, RunSet, result_directories};
-use crate::compat::formats;
+use super::settings::{Settings, differing, is_same_workload};
+use super::{Answer, Comparison, Question, RateResult, RunSet, Upgrade, result_directories};
 use crate::model::result::StepReport;
 use crate::model::units::Rate;
 
@@ -24,13 +23,10 @@ pub(crate) struct Sweep {
 }
 
 impl Sweep {
-    fn read(directory: &Path, name: String, set: String) -> Result<Self, String> {
-        let (rates, notes) = RateResult::of_directory(directory)?;
+    fn read(directory: &Path, name: String, set: String, upgrade: Upgrade) -> Result<Self, String> {
+        let (rates, notes) = RateResult::of_directory(directory, upgrade)?;
         // If a sweep was resumed with another objective, its highest rate has the later one.
-        let info = formats::typed(rates.last().map(|rate| rate.run.clone()).into()).map_err(|error| {
-            format!("{} has a result that isn't of `s3mq bench`: {error}", directory.display())
-        })?;
-        let question = Question::of(&info);
+        let question = rates.last().map(|rate| Question::of(&rate.run)).unwrap_or_default();
         Ok(Self { name, set, rates, question, notes })
     }
 
@@ -74,36 +70,20 @@ pub(crate) enum Kind {
     SideBySide,
 }
 
-/// The commit interval, and the settings that follow from it.
-const TUNED: [&str; 5] =
-    ["autocommit_duration_ms", "poll_interval_ms", "warmup_seconds", "measured_seconds", "group_commit"];
-
-/// The settings in which two transports must agree to be held against each other.
-const WORKLOAD: [&str; 8] = [
-    "payload_file.records",
-    "subscription.name",
-    "message_bytes",
-    "producers",
-    "consumers",
-    "tables",
-    "arrival",
-    "keys",
-];
-
 impl Kind {
     /// `sets` has the directories of `sweeps`, grouped as they were given.
     fn of(sets: &[Vec<PathBuf>], sweeps: &[Sweep]) -> Result<Self, String> {
-        let differences =
-            |sweeps: &[Sweep]| differing(sweeps.iter().map(|sweep| sweep.rates[0].settings()).collect());
-        let are_runs = |sweeps: &[Sweep]| sweeps.len() > 1 && differences(sweeps).is_empty();
+        let are_alike = |sweeps: &[Sweep], reduce| {
+            differing(&Vec::from_iter(sweeps.iter().map(|sweep| sweep.rates[0].settings())), reduce)
+                .is_empty()
+        };
+        let are_runs = |sweeps: &[Sweep]| sweeps.len() > 1 && are_alike(sweeps, Settings::of_figures);
         let intervals: BTreeSet<_> = sweeps.iter().map(|sweep| sweep.question.interval_ms).collect();
         let rates: BTreeSet<_> = sweeps.iter().flat_map(Sweep::steps).map(|step| step.rate).collect();
         let has_one_objective =
             sweeps.windows(2).all(|two| two[0].question.objective == two[1].question.objective);
-        let has_one_workload = !differences(sweeps).iter().any(|name| WORKLOAD.contains(&name.as_str()));
-        let is_tuning = rates.len() == 1
-            && intervals.len() == sweeps.len()
-            && differences(sweeps).iter().all(|name| TUNED.contains(&name.as_str()));
+        let is_tuning =
+            rates.len() == 1 && intervals.len() == sweeps.len() && are_alike(sweeps, Settings::of_tuning);
         Ok(match (sets, sweeps) {
             ([set], [sweep]) => {
                 let attempts = Attempt::read_all(&set[0])?;
@@ -112,16 +92,17 @@ impl Kind {
                 if is_search { Self::Capacity(Search::replay(&attempts)) } else { Self::Sweep }
             }
             (_, [a, b])
-                if a.first().transport != b.first().transport && has_one_objective && has_one_workload =>
+                if a.first().transport != b.first().transport
+                    && has_one_objective
+                    && is_same_workload(&a.rates[0].run, &b.rates[0].run) =>
             {
                 Self::Transports
             }
             _ if is_tuning && has_one_objective => Self::Tuning,
             ([_], _) if are_runs(sweeps) && has_one_objective => Self::Runs,
-            ([before, after], _)
-                if are_runs(&sweeps[..before.len()]) && are_runs(&sweeps[before.len()..]) =>
-            {
-                Comparison::of(&RunSet::of(before)?, &RunSet::of(after)?, &[])
+            ([before, _], _) if are_runs(&sweeps[..before.len()]) && are_runs(&sweeps[before.len()..]) => {
+                let (before, after) = sweeps.split_at(before.len());
+                Comparison::of(&RunSet::of_sweeps(before), &RunSet::of_sweeps(after), &[])
                     .map_or(Self::SideBySide, Self::Comparison)
             }
             _ => Self::SideBySide,
@@ -139,26 +120,30 @@ impl Study {
     ///
     /// # Errors
     /// When one has no results, or they can't be read, on one line.
-    pub(crate) fn read(given: &[PathBuf]) -> Result<Self, String> {
+    pub(crate) fn read(given: &[PathBuf], upgrade: Upgrade) -> Result<Self, String> {
         let sets =
             given.iter().map(|directory| result_directories(directory)).collect::<Result<Vec<_>, _>>()?;
-        Self::of_sets(given, &sets)
+        Self::of_sets(given, &sets, upgrade)
     }
 
     /// Reads the results that one command wrote to `directories`, in or below `output_dir`.
     ///
     /// # Errors
     /// When they can't be read, on one line.
-    pub(crate) fn of_command(output_dir: &Path, directories: &[PathBuf]) -> Result<Self, String> {
-        Self::of_sets(&[output_dir.to_owned()], &[directories.to_vec()])
+    pub(crate) fn of_command(
+        output_dir: &Path,
+        directories: &[PathBuf],
+        upgrade: Upgrade,
+    ) -> Result<Self, String> {
+        Self::of_sets(&[output_dir.to_owned()], &[directories.to_vec()], upgrade)
     }
 
-    fn of_sets(given: &[PathBuf], sets: &[Vec<PathBuf>]) -> Result<Self, String> {
+    fn of_sets(given: &[PathBuf], sets: &[Vec<PathBuf>], upgrade: Upgrade) -> Result<Self, String> {
         let mut own_names = names(&sets.concat()).into_iter();
         let mut sweeps = Vec::new();
         for (directories, set) in sets.iter().zip(names(given)) {
             for (directory, name) in directories.iter().zip(&mut own_names) {
-                sweeps.push(Sweep::read(directory, name, set.clone())?);
+                sweeps.push(Sweep::read(directory, name, set.clone(), upgrade)?);
             }
         }
         Ok(Self { kind: Kind::of(sets, &sweeps)?, sweeps })

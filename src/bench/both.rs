@@ -17,7 +17,7 @@ pub(crate) async fn sweep(rig: &mut Rig, runs: &Runs) -> Result<(), Failure> {
     let (mut configs, mut steps) = (Vec::new(), Vec::new());
     for side in &rig.sides {
         let mut config = Config { rates: runs.rates.clone(), ..side.config.clone() };
-        steps.push(if runs.resumes { resume(&mut config)? } else { Vec::new() });
+        steps.push(if runs.resumes { resume(&mut config, rig.upgrade)? } else { Vec::new() });
         configs.push(config);
     }
     let swept = async {
@@ -91,7 +91,7 @@ fn part_directories(rig: &mut Rig, resumes: bool) -> Result<(), Failure> {
 /// Prints the table and the answer, and writes the report.
 fn conclude(rig: &Rig, objective: &[Assertion]) {
     let directories: Vec<_> = rig.sides.iter().map(|side| side.config.output.output_dir.clone()).collect();
-    let concluded = Study::of_command(&rig.output_dir, &directories).and_then(|mut study| {
+    let concluded = Study::of_command(&rig.output_dir, &directories, rig.upgrade).and_then(|mut study| {
         study.sweeps.iter_mut().for_each(|sweep| sweep.question.objective = objective.to_vec());
         let answer = study.answer()?;
         say(&format!("\n{}\n{answer}", findings::of_transports(&study.sweeps)));

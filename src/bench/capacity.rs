@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use super::runs::{check, discard_report, refuse_lossy, say_injected, write_report};
 use super::{BenchError, Config, Rig, discard_results};
-use crate::analysis::{Assertion, Attempt, Found, Search, Study, in_words, rates_in, unmet};
+use crate::analysis::{Assertion, Attempt, Found, Search, Study, Upgrade, in_words, rates_in, unmet};
 use crate::exit::{Exit, Failure};
 use crate::model::config::RunArgs;
 use crate::model::result::StepReport;
@@ -68,7 +68,7 @@ impl Capacity {
         let mut steps = Vec::new();
         let found = self.search(rig, objective, &mut steps).await;
         say_injected(rig.config(), steps.iter());
-        let concluded = if steps.is_empty() { Ok(()) } else { conclude(&output_dir) };
+        let concluded = if steps.is_empty() { Ok(()) } else { conclude(&output_dir, rig.upgrade) };
         let found = found?;
         concluded.map_err(Failure::runtime)?;
         steps.iter().try_for_each(refuse_lossy)?;
@@ -117,8 +117,8 @@ fn write_attempts(output_dir: &Path, attempts: &[Attempt]) -> std::io::Result<()
 }
 
 /// Prints what the results say, and writes their report.
-fn conclude(output_dir: &Path) -> Result<(), String> {
-    let study = Study::of_command(output_dir, &[output_dir.to_owned()])?;
+fn conclude(output_dir: &Path, upgrade: Upgrade) -> Result<(), String> {
+    let study = Study::of_command(output_dir, &[output_dir.to_owned()], upgrade)?;
     let answer = study.answer()?;
     say(&format!("\n{answer}"));
     write_report(&study, &answer, output_dir);

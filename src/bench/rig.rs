@@ -10,6 +10,7 @@ use time::format_description::well_known::Rfc3339;
 use tokio_util::sync::CancellationToken;
 
 use super::{Config, Console, Sweep};
+use crate::analysis::Upgrade;
 use crate::exit::{Failure, interrupted};
 use crate::input::Rereadable;
 use crate::launch::Launcher;
@@ -28,6 +29,8 @@ pub(crate) struct Rig {
     pub(crate) given: (RunArgs, PollArgs),
     /// All results are in or below it.
     pub(crate) output_dir: PathBuf,
+    /// How results are read back, those of an earlier bench included.
+    pub(crate) upgrade: Upgrade,
     /// Whether a rate was finished or resumed.
     pub(crate) has_results: bool,
     pub(crate) stop: CancellationToken,

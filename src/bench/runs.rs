@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::{BenchError, Config, Rig, discard_results};
-use crate::analysis::{self, Answer, Assertion, RateResult, Study, rates_in, result_directories};
+use crate::analysis::{self, Answer, Assertion, RateResult, Study, Upgrade, rates_in, result_directories};
 use crate::exit::{Exit, Failure};
 use crate::model::config::{OutputArgs, RunArgs};
 use crate::model::result::{Outcome, StepReport};
@@ -28,7 +28,7 @@ impl Runs {
         compare: impl FnOnce(&[PathBuf]) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
         let mut first = Config { rates: self.rates.clone(), ..rig.config().clone() };
-        let kept = if self.resumes { resume(&mut first)? } else { Vec::new() };
+        let kept = if self.resumes { resume(&mut first, rig.upgrade)? } else { Vec::new() };
         discard_report(&first.output.output_dir)?;
         let mut configs = match self.repeat {
             1 => vec![first],
@@ -49,7 +49,7 @@ impl Runs {
         }
         let directories: Vec<_> = configs.into_iter().map(|config| config.output.output_dir).collect();
         if runs.iter().any(|steps| !steps.is_empty()) {
-            self.say_results(rig.config(), &runs, &directories, swept.is_ok());
+            self.say_results(rig, &runs, &directories, swept.is_ok());
         }
         let name = |number| if self.repeat > 1 { format!("run {number}, ") } else { String::new() };
         let judged = self.judge((1..).map(name), &runs);
@@ -59,13 +59,8 @@ impl Runs {
         judged
     }
 
-    fn say_results(
-        &self,
-        config: &Config,
-        runs: &[Vec<StepReport>],
-        directories: &[PathBuf],
-        is_finished: bool,
-    ) {
+    fn say_results(&self, rig: &Rig, runs: &[Vec<StepReport>], directories: &[PathBuf], is_finished: bool) {
+        let config = rig.config();
         let output_dir = &config.output.output_dir;
         let text = match runs {
             [steps] => findings::of_sweep(&config.info, steps).unwrap_or_default(),
@@ -74,7 +69,7 @@ impl Runs {
         say(&format!("\n{}", text.trim_end()));
         say_injected(config, runs.iter().flatten());
         if is_finished {
-            self.report(output_dir, directories)
+            self.report(output_dir, directories, rig.upgrade)
                 .unwrap_or_else(|error| console::warn(&format!("no report: {error}")));
         }
         say(&format!("results: {}", output_dir.display()));
@@ -83,8 +78,8 @@ impl Runs {
         }
     }
 
-    fn report(&self, output_dir: &Path, directories: &[PathBuf]) -> Result<(), String> {
-        let mut study = Study::of_command(output_dir, directories)?;
+    fn report(&self, output_dir: &Path, directories: &[PathBuf], upgrade: Upgrade) -> Result<(), String> {
+        let mut study = Study::of_command(output_dir, directories, upgrade)?;
         // Rates that were kept may have been run with another objective.
         study.sweeps.iter_mut().for_each(|sweep| sweep.question.objective.clone_from(&self.objective));
         let answer = study.answer()?;
@@ -193,26 +188,24 @@ pub(crate) fn check(
 
 /// Removes the rates that are already finished from the configuration, and returns their results. The remaining rates then
 /// belong to the same sweep.
-pub(super) fn resume(config: &mut Config) -> Result<Vec<StepReport>, Failure> {
+pub(super) fn resume(config: &mut Config, upgrade: Upgrade) -> Result<Vec<StepReport>, Failure> {
     let directory = &config.output.output_dir;
     if rates_in(directory).is_empty() {
         return Ok(Vec::new());
     }
-    let (finished, _) = RateResult::of_directory(directory).map_err(Failure::usage)?;
-    let run = serde_json::to_value(&config.info).unwrap_or_default();
+    let (finished, _) = RateResult::of_directory(directory, upgrade).map_err(Failure::usage)?;
     let finished: Vec<_> =
         finished.into_iter().filter(|result| config.rates.contains(&result.result.rate)).collect();
-    if let Some(setting) = finished.iter().find_map(|result| result.differs_from(&run)) {
+    if let Some(setting) = finished.iter().find_map(|result| result.differs_from(&config.info)) {
         return Err(Failure::usage(format!(
             "--resume: {} was made with another `{setting}`; give the same options, or another --output-dir",
             directory.display()
         )));
     }
     if let Some(first) = finished.first() {
-        config.info.begun =
-            first.run.get("begun").and_then(|begun| begun.as_str()).unwrap_or_default().to_owned();
+        config.info.begun.clone_from(&first.run.begun);
     }
-    let mut versions = finished.iter().filter_map(|result| result.run.get("version")?.as_str());
+    let mut versions = finished.iter().map(|result| &result.run.version);
     if let Some(version) = versions.find(|version| **version != config.info.version) {
         console::warn(&format!(
             "--resume keeps rates that s3mq {version} measured; leave it out to measure all with this version"

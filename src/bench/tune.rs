@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::runs::{discard_report, each_in_its_directory, refuse_lossy, say_injected, write_report};
 use super::{Config, Rig};
-use crate::analysis::{Kind, Study, cheapest, interval_name};
+use crate::analysis::{Kind, Study, Upgrade, cheapest, interval_name};
 use crate::exit::{Exit, Failure};
 use crate::model::config::CommitInterval;
 use crate::model::units::Rate;
@@ -42,7 +42,7 @@ pub(crate) async fn run(
         }
     }
     say_injected(rig.config(), steps.iter());
-    let best = conclude(&output_dir, &directories);
+    let best = conclude(&output_dir, &directories, rig.upgrade);
     let has_objective = !rig.config().info.objective.is_empty();
     ran?;
     let best = best.map_err(Failure::runtime)?;
@@ -53,8 +53,12 @@ pub(crate) async fn run(
 }
 
 /// Prints what the results in `directories` say, and writes their report.
-fn conclude(output_dir: &Path, directories: &[PathBuf]) -> Result<Option<CommitInterval>, String> {
-    let study = Study { kind: Kind::Tuning, ..Study::of_command(output_dir, directories)? };
+fn conclude(
+    output_dir: &Path,
+    directories: &[PathBuf],
+    upgrade: Upgrade,
+) -> Result<Option<CommitInterval>, String> {
+    let study = Study { kind: Kind::Tuning, ..Study::of_command(output_dir, directories, upgrade)? };
     let answer = study.answer()?;
     say(&format!("\n{}\n{answer}", findings::of_tuning(&study.sweeps)));
     write_report(&study, &answer, output_dir);

@@ -8,6 +8,7 @@ use super::failure::Failure;
 use super::storage::StorageArgs;
 use super::stored_results;
 use crate::analysis::{Comparison, Limit, RunSet};
+use crate::compat::formats::upgrade;
 use crate::exit::Exit;
 use crate::model::result::RunInfo;
 use crate::model::units::Rate;
@@ -48,8 +49,8 @@ pub(super) struct Args {
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let (mut before, mut after) = (RunSet::paths(&args.before), RunSet::paths(&args.after));
     let _copies = stored_results::fetch(before.iter_mut().chain(&mut after).collect(), &args.storage).await?;
-    let before = RunSet::below(&before).map_err(Failure::usage)?;
-    let after = RunSet::below(&after).map_err(Failure::usage)?;
+    let before = RunSet::below(&before, upgrade).map_err(Failure::usage)?;
+    let after = RunSet::below(&after, upgrade).map_err(Failure::usage)?;
     Limit::check(&args.fail_on, [before.len(), after.len()]).map_err(Failure::usage)?;
     if !args.force {
         refuse(&before.unlike(&after)).map_err(Failure::usage)?;
@@ -123,7 +124,7 @@ impl BaselineArgs {
                 "--baseline {names} is in --output-dir, whose results are replaced; give another --output-dir"
             )));
         }
-        let runs = RunSet::named(names).map_err(Failure::usage)?;
+        let runs = RunSet::named(names, upgrade).map_err(Failure::usage)?;
         Limit::check(&self.fail_on, [runs.len(), usize::from(repeat)]).map_err(Failure::usage)?;
         if let Some(limit) = self.fail_on.iter().find(|limit| limit.lacks(&info.run.percentiles.percentiles))
         {
@@ -142,13 +143,12 @@ pub(super) struct Baseline {
 impl Baseline {
     /// Refuses a bench whose results could not be compared with the baseline, as far as that is known before it runs.
     pub(super) fn check(&self, info: &RunInfo, rates: &[Rate]) -> Result<(), Failure> {
-        let run = serde_json::to_value(info).unwrap_or_default();
-        refuse(&self.runs.unlike_planned(&run, rates)).map_err(Failure::usage)
+        refuse(&self.runs.unlike_planned(info, rates)).map_err(Failure::usage)
     }
 
     /// Compares the results in these directories with the baseline.
     pub(super) fn compare(&self, directories: &[PathBuf]) -> Result<(), Failure> {
-        let after = RunSet::of(directories).map_err(Failure::runtime)?;
+        let after = RunSet::of(directories, upgrade).map_err(Failure::runtime)?;
         refuse(&self.runs.unlike(&after)).map_err(Failure::runtime)?;
         compare(&self.runs, &after, &self.limits, findings::of_comparison)
     }

@@ -1,63 +1,80 @@
 //! The versions of the results format. An older result is upgraded as JSON when it is read; its files stay as they are.
 
-use std::collections::BTreeMap;
-
 use serde_json::{Value, json};
 
-use crate::model::result::{FORMAT_FIELD, RunInfo, readable_format};
+use crate::analysis::Lacks;
+use crate::model::result::{FORMAT_FIELD, readable_format};
+use crate::model::store::{StoreKind, StoreTraits};
 
-/// The first format that counts throttled requests.
-pub(crate) const COUNTS_THROTTLED: u64 = 2;
-/// What is shown in place of a value that a format lacks.
-pub(crate) const UNKNOWN: &str = "unknown";
-
-/// Settings that not every format records.
-const LATER_SETTINGS: [&str; 9] = [
-    "begun",
-    "build_profile",
-    "measured_seconds",
-    "percentiles",
-    "prices.source",
-    "notifications",
-    "hedging",
-    "store_model.key_lock_ms",
-    "store_model.notifications",
-];
-
-/// Gives a `{rate}.json` the shape of the present format, and returns the format that it was written in. What is no result
-/// is left for deserialization to refuse.
-pub(crate) fn upgrade(file: &mut Value) -> Result<u64, String> {
+/// Gives a `{rate}.json` the shape that this build writes. What is no result is left for deserialization to refuse.
+pub(crate) fn upgrade(file: &mut Value) -> Result<Lacks, String> {
     let format = match file.get(FORMAT_FIELD) {
         Some(version) => readable_format(version)?,
         None if file.pointer("/result/producers").is_some() => 2,
         None => 1,
     };
-    if format == 1 {
+    let is_first = format == 1;
+    if is_first {
         file.get_mut("run").into_iter().for_each(upgrade_first_run);
         file.get_mut("result").into_iter().for_each(upgrade_first_result);
     }
-    if let Some(Value::Object(run)) = file.get_mut("run") {
-        run.retain(|name, value| match name.as_str() {
-            // After format 1, `faults` has the delays too.
-            "delays" => format == 1 && value != "",
-            // It is empty in rates that `--resume` added to a sweep of format 1.
-            "begun" => value != "",
-            _ => true,
-        });
+    let header = file["result"]["producer"]["store_server"].as_str().map(str::to_owned);
+    let Some(run) = file.get_mut("run") else { return Ok(Lacks::default()) };
+    fill(run, "", json!({ "tags": {}, "subscription": null }));
+    let facts = store_facts(run, header.as_deref());
+    fill(run, "", facts);
+    let mut settings = fill_unrecorded(run);
+    // Format 1 names the embedded store by its random port, and doesn't say whether it kept objects in memory.
+    if is_first && is_embedded(run) {
+        settings.push("store");
     }
-    Ok(format)
+    Ok(Lacks { settings, throttled: is_first, rounded_warmup: is_first })
 }
 
-/// An upgraded run as its type. Settings that its format doesn't record get placeholders, which must not be shown.
-pub(crate) fn typed(mut run: Value) -> serde_json::Result<RunInfo> {
-    fill(
-        &mut run,
-        "",
-        json!({ "begun": "", "build_profile": "", "measured_seconds": 0, "percentiles": "50" }),
-    );
-    fill(&mut run, "", json!({ "tags": {}, "subscription": null, "notifications": false, "hedging": false }));
-    fill(&mut run, "/store_model", json!({ "key_lock_ms": 0, "notifications": false }));
-    serde_json::from_value(run)
+/// Adds placeholders for the settings that not every release records, and returns the names of those that were missing.
+fn fill_unrecorded(run: &mut Value) -> Vec<&'static str> {
+    let placeholders = [
+        ("begun", json!("")),
+        ("build_profile", json!("")),
+        ("measured_seconds", json!(0)),
+        ("percentiles", json!("50")),
+        ("prices.source", json!("")),
+        ("notifications", json!(false)),
+        ("hedging", json!(false)),
+        ("store_model.key_lock_ms", json!(0)),
+        ("store_model.notifications", json!(false)),
+    ];
+    let missing = placeholders.into_iter().filter_map(|(path, placeholder)| {
+        let (object, name) = match path.split_once('.') {
+            Some((parent, name)) => (run.get_mut(parent)?.as_object_mut()?, name),
+            None => (run.as_object_mut()?, path),
+        };
+        (!object.contains_key(name)).then(|| object.insert(name.to_owned(), placeholder)).map(|_| path)
+    });
+    missing.collect()
+}
+
+fn is_embedded(run: &Value) -> bool {
+    run["store"].as_str().is_some_and(|store| store.starts_with("embedded"))
+}
+
+/// `store_traits` and `priced_store`, which results up to 1f31d85 have only in words.
+fn store_facts(run: &Value, header: Option<&str>) -> Value {
+    let store = run["store"].as_str().unwrap_or_default();
+    let host = store.split_once("://").and_then(|(_, rest)| rest.split([':', '/', ',']).next());
+    let kind = match host {
+        _ if is_embedded(run) => StoreKind::Embedded,
+        None if store.contains(" on AWS S3") => StoreKind::Aws,
+        host => StoreKind::at(host.unwrap_or_default()),
+    };
+    let (is_modelled, has_faults) = (store.contains("modelled: "), store.contains("faults injected"));
+    let priced_store = match run["prices"]["name"].as_str().unwrap_or_default() {
+        "S3 Standard, us-east-1" | "S3 Express One Zone, us-east-1" => Some(StoreKind::Aws),
+        "Cloudflare R2" => Some(StoreKind::R2),
+        _ => None,
+    };
+    let traits = StoreTraits { kind, is_modelled, has_faults }.with_header(header);
+    json!({ "store_traits": traits, "priced_store": priced_store })
 }
 
 /// Adds the settings that had only one possible value in format 1.
@@ -73,8 +90,7 @@ fn upgrade_first_result(result: &mut Value) {
     fill(result, "", json!({ "retention": [] }));
     fill(result, "/consumer", json!({ "beyond_window": 0, "open_streams": [] }));
     reword_faults(result, "/producer/store_server");
-    // The zeros from here on are placeholders for what wasn't counted. Only `throttled` is ever shown, and as unknown:
-    // see `COUNTS_THROTTLED`.
+    // The zeros from here on are placeholders for what wasn't counted. Only `throttled` is ever shown, and as unknown.
     fill(result, "/cost", json!({ "consumer_usd_per_month": 0.0 }));
     fill(result, "/producer", json!({ "data_bytes": 0 }));
     fill(result, "/consumer", json!({ "unstamped": 0 }));
@@ -102,7 +118,7 @@ fn fill(json: &mut Value, pointer: &str, fields: Value) {
     }
 }
 
-/// Reports recognize a store with faults by these words.
+/// Later formats name a store with faults in these words.
 fn reword_faults(json: &mut Value, pointer: &str) {
     if let Some(Value::String(text)) = json.pointer_mut(pointer) {
         for earlier in ["faults on purpose", "delayed on purpose"] {
@@ -111,35 +127,33 @@ fn reword_faults(json: &mut Value, pointer: &str) {
     }
 }
 
-/// Whether a run had this setting and doesn't record it.
-pub(crate) fn is_unknown(run: &BTreeMap<String, String>, setting: &str) -> bool {
-    let applies = !setting.starts_with("store_model.") || run.contains_key("store_model.name");
-    applies && LATER_SETTINGS.contains(&setting) && !run.contains_key(setting)
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-/// Reduces the settings of runs to what all of them record, so that runs with the same options have equal settings. The rest
-/// belongs to the difference between the releases.
-pub(crate) fn align(runs: &mut [BTreeMap<String, String>]) {
-    let unknown: Vec<_> =
-        LATER_SETTINGS.into_iter().filter(|name| runs.iter().any(|run| is_unknown(run, name))).collect();
-    for run in runs {
-        run.retain(|name, _| !unknown.contains(&name.as_str()));
-        // Only format 1 lacks it.
-        if unknown.contains(&"build_profile") {
-            align_with_first(run);
+    #[test]
+    fn the_store_of_an_older_result_is_read_from_its_words_once() {
+        for (store, header, traits) in [
+            ("s3, bucket `b` on AWS S3 in us-east-1", "", json!(["aws", false, false])),
+            ("s3, bucket `b` at https://id.r2.cloudflarestorage.com, SSE", "", json!(["r2", false, false])),
+            (
+                "minio, bucket `b` at http://minio:9000",
+                "MinIO (faults injected)",
+                json!(["other", false, true]),
+            ),
+            ("embedded, in memory, modelled: s3-express", "", json!(["embedded", true, false])),
+        ] {
+            let run = json!({ "store": store, "prices": { "name": "Cloudflare R2" } });
+            let mut file = json!({ "format_version": 3, "run": run, "result": { "producer": { "store_server": header } } });
+            upgrade(&mut file).unwrap();
+            let read = ["kind", "is_modelled", "has_faults"].map(|name| &file["run"]["store_traits"][name]);
+            assert_eq!(json!(read), traits, "{store}");
+            assert_eq!(file["run"]["priced_store"], "r2");
+
+            let typed = file["run"]["store_traits"].clone();
+            file["run"]["store"] = "embedded, faults injected".into();
+            upgrade(&mut file).unwrap();
+            assert_eq!(file["run"]["store_traits"], typed, "{store}");
         }
-    }
-}
-
-fn align_with_first(run: &mut BTreeMap<String, String>) {
-    // Format 1 names the embedded store by its random port. Its model and faults are settings of their own.
-    if let Some(store) = run.get_mut("store").filter(|store| store.starts_with("embedded, ")) {
-        "embedded".clone_into(store);
-    }
-    // Format 1 has the warm-up as it was given; later ones round it up to whole commit intervals.
-    let number = |name: &str| run.get(name)?.parse::<f64>().ok().filter(|number| *number > 0.0);
-    if let Some((warmup, interval_ms)) = number("warmup_seconds").zip(number("autocommit_duration_ms")) {
-        let intervals = (warmup * 1e3 / interval_ms - 1e-9).ceil();
-        run.insert("warmup_seconds".to_owned(), (intervals * interval_ms / 1e3).to_string());
     }
 }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::events::Purpose;
 use crate::model::events::{ProducerSummary, Requests};
+use crate::model::store::StoreKind;
 
 /// The gigabyte that AWS bills, in bytes.
 pub(crate) const GIGABYTE: f64 = (1u64 << 30) as f64;
@@ -44,10 +45,10 @@ pub struct Prices {
 const OWN_MACHINES: &str = "own-machines";
 
 /// Price tables that come with s3mq, by the names that `--prices` takes.
-const TABLES: [(&str, &str); 3] = [
-    ("s3-standard", include_str!("prices/s3-standard.toml")),
-    ("s3-express", include_str!("prices/s3-express.toml")),
-    ("r2", include_str!("prices/r2.toml")),
+const TABLES: [(&str, StoreKind, &str); 3] = [
+    ("s3-standard", StoreKind::Aws, include_str!("prices/s3-standard.toml")),
+    ("s3-express", StoreKind::Aws, include_str!("prices/s3-express.toml")),
+    ("r2", StoreKind::R2, include_str!("prices/r2.toml")),
 ];
 
 impl Prices {
@@ -63,7 +64,12 @@ impl Prices {
         if let Some(machines) = name.strip_prefix(OWN_MACHINES) {
             return Self::of_own_machines(machines).map(Some);
         }
-        TABLES.iter().find(|(table, _)| *table == name).map(|(_, text)| Self::parse(text)).transpose()
+        TABLES.iter().find(|(table, ..)| *table == name).map(|(.., text)| Self::parse(text)).transpose()
+    }
+
+    /// The store that charges the price table of this name; `None` if there is no such table.
+    pub(crate) fn store_of(name: &str) -> Option<StoreKind> {
+        TABLES.iter().find(|(table, ..)| *table == name).map(|(_, store, _)| *store)
     }
 
     /// Parses `=4x0.35`: four machines at $0.35 an hour each.

@@ -8,6 +8,7 @@ pub(crate) mod kafka;
 pub(crate) mod result;
 pub(crate) mod role;
 pub(crate) mod steady;
+pub(crate) mod store;
 #[cfg(test)]
 pub(crate) mod tests;
 mod text;

@@ -16,6 +16,7 @@ use crate::model::cost::{Cost, Prices};
 use crate::model::events::{Consumed, ConsumerSummary, MaintenanceRound, Mark, Produced, ProducerSummary};
 use crate::model::fleet::FleetReport;
 use crate::model::kafka::KafkaInfo;
+use crate::model::store::{StoreKind, StoreTraits};
 use crate::model::units::{Rate, Seconds};
 use crate::model::workload::{MAX_BATCH_BYTES, PayloadFormat};
 use crate::system::machine::Machine;
@@ -107,8 +108,10 @@ pub(crate) struct RunInfo {
     pub(crate) begun: String,
     /// The tags that the user gave.
     pub(crate) tags: BTreeMap<String, String>,
-    /// The store, without secrets.
+    /// The store in words, without secrets.
     pub(crate) store: String,
+    /// What the store is, by its address, the options and its `Server` header.
+    pub(crate) store_traits: StoreTraits,
     /// The cluster and the client's settings, if Kafka carried the messages. The options of tables and stores then have
     /// no meaning.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -146,6 +149,8 @@ pub(crate) struct RunInfo {
     pub(crate) unsigned_payload: bool,
     /// The prices of requests and storage.
     pub(crate) prices: Prices,
+    /// The store that charges these prices; `None` if they are the user's own.
+    pub(crate) priced_store: Option<StoreKind>,
     /// The conditions that rates should meet, as `--assert` and `--slo` take them.
     pub(crate) objective: Vec<String>,
     /// The price of a broker to compare with, in US dollars a month; `None` if not given.

@@ -2,10 +2,9 @@
 
 use super::cost_table::{cost_table, footprint_table};
 use super::process_table::process_table;
-use super::table::{Row, aligned, kafka_settings, latency_ms, log_age_table, notes, table};
+use super::table::{Row, UNKNOWN, aligned, kafka_settings, latency_ms, log_age_table, notes, table};
 use crate::analysis::cost::Traffic;
 use crate::analysis::{Answer, Comparison, Kind, Question, Study, Sweep, dominating, interval_name, unmet};
-use crate::compat::formats::UNKNOWN;
 use crate::model::result::{RunInfo, StepReport};
 
 /// The answer and the tables of a sweep; `None` if no rate was finished.
@@ -40,12 +39,11 @@ pub(crate) fn of_transports(sweeps: &[Sweep]) -> String {
 }
 
 /// A line for the store's model and one for its injected faults, if it has them.
-pub(crate) fn injected<'a>(info: &RunInfo, steps: impl Iterator<Item = &'a StepReport>) -> Vec<String> {
+pub(crate) fn injected<'a>(info: &RunInfo, mut steps: impl Iterator<Item = &'a StepReport>) -> Vec<String> {
     let mut injected = info.injected();
-    if injected.is_empty() {
+    if injected.is_empty() && (info.store_traits.is_modelled || info.store_traits.has_faults) {
         // A store that the bench didn't start says so in its name.
-        let mut names = steps.filter_map(|step| step.producer.store_server.as_ref());
-        let name = names.find(|name| name.contains("modelled: ") || name.contains("faults injected"));
+        let name = steps.find_map(|step| step.producer.store_server.as_ref());
         injected.extend(name.map(|name| format!("the store calls itself {name}")));
     }
     injected.iter().map(|done| format!("{done}; these are no figures of a store as it is")).collect()
@@ -144,8 +142,7 @@ pub(super) fn made_with(study: &Study) -> Vec<String> {
     let is_side_by_side = matches!(study.kind, Kind::SideBySide | Kind::Transports);
     sweeps.dedup_by(|a, b| a.set == b.set && !is_side_by_side);
     let line = |sweep: &&Sweep| {
-        let settings = sweep.rates[0].settings();
-        let of = |name: &str| settings.get(name).map_or(UNKNOWN, String::as_str);
+        let run = &sweep.rates[0].run;
         let name = if is_side_by_side { &sweep.name } else { &sweep.set };
         let commits = match (&study.kind, &sweep.question.kafka) {
             (_, Some(kafka)) => format!(", {}", kafka_settings(kafka)),
@@ -154,13 +151,13 @@ pub(super) fn made_with(study: &Study) -> Vec<String> {
         };
         format!(
             "{name}: {} ({}); messages of {} bytes, producers: {}, consumers: {}{commits}; begun {}, s3mq {}",
-            of("store"),
-            of("store_server"),
-            of("message_bytes"),
-            of("producers"),
-            of("consumers"),
-            of("begun"),
-            of("version")
+            run.store,
+            sweep.first().producer.store_server.as_deref().unwrap_or(UNKNOWN),
+            run.message.bytes(),
+            run.run.processes.producers,
+            run.run.processes.consumers,
+            if run.begun.is_empty() { UNKNOWN } else { &run.begun },
+            run.version
         )
     };
     sweeps.iter().map(line).collect()

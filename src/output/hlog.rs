@@ -25,6 +25,7 @@ use strum::VariantArray;
 use crate::measure::{Latencies, Sample, Stage};
 use crate::model::config::{CommitArgs, PollArgs};
 use crate::model::result::{FORMAT_FIELD, readable_format};
+use crate::model::store::comparable_header;
 
 /// The unit of the values, as the first line of a log states it.
 const UNIT: &str = "latencies in microseconds";
@@ -230,6 +231,9 @@ impl HlogSum {
         let mut run = run_of(&log);
         if let Some(version) = run.remove(FORMAT_FIELD) {
             readable_format(&version).map_err(|error| format!("{name} can't be read: {error}"))?;
+        }
+        if let Some(Value::String(header)) = run.get_mut("store_server") {
+            *header = comparable_header(header);
         }
         let refused =
             |other: &str, why: String| Err(format!("{other} and {name} are {why}; they can't be added up"));

@@ -15,6 +15,8 @@ use crate::model::result::{BesidePause, Outcome, PayloadFile, RunInfo, StepRepor
 
 /// Marks a percentile that has too few samples.
 const MARK: &str = "~";
+/// What is shown in place of a value that results lack.
+pub(super) const UNKNOWN: &str = "unknown";
 
 /// The results: the common configuration, one row for each rate, and notes, such as on lost, duplicated or reordered
 /// messages.

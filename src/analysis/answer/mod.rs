@@ -74,7 +74,7 @@ impl KeyFigure {
                 question.broker_usd.map_or(("unknown".to_owned(), "give"), |usd| (dollars(usd), "from"));
             return Self::new("cost a month", value, format!("{how} --broker-cost-per-month"));
         }
-        let name = if question.is_billed(step) { "cost a month" } else { "would cost a month" };
+        let name = if question.is_billed { "cost a month" } else { "would cost a month" };
         let broker = question.broker_usd.map(|usd| format!("; the broker costs {}", dollars(usd)));
         let once = if step.has_steady_state() { "" } else { ", with the run's start and end" };
         let note = format!("on {}{once}{}", question.prices, broker.unwrap_or_default());
@@ -132,7 +132,7 @@ impl Answer {
             rate: step.rate,
             figures: KeyFigure::all(step, question),
             remarks: machine.into_iter().chain(broker).chain(durability).collect(),
-            caveat: question.caveat(step),
+            caveat: question.caveat(),
         }
     }
 

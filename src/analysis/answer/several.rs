@@ -58,7 +58,7 @@ impl Answer {
             rate,
             figures: figures.collect(),
             remarks: comparison.notes.iter().map(|note| format!("Note: {note}.")).collect(),
-            caveat: runs.iter().find_map(|run| run.question.caveat(run.first())),
+            caveat: runs.iter().find_map(|run| run.question.caveat()),
         })
     }
 

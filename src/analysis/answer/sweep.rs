@@ -71,6 +71,9 @@ pub(super) fn why(step: &StepReport, question: &Question) -> String {
 mod tests {
     use super::*;
     use crate::analysis::fixtures::nothing_measured;
+    use crate::model::result::RunInfo;
+    use crate::model::store::{StoreKind, StoreTraits};
+    use crate::model::tests::info_of;
 
     fn step(rate: &str, outcome: Outcome) -> StepReport {
         let mut step = nothing_measured();
@@ -127,23 +130,22 @@ mod tests {
 
     #[test]
     fn only_the_store_whose_prices_they_are_sends_a_bill() {
-        let s3 = "S3 Standard, us-east-1";
-        for (store, prices, is_billed) in [
-            ("s3, bucket `b` on AWS S3 in us-east-1", s3, true),
-            ("s3, bucket `b` on AWS S3 in us-east-1", "Cloudflare R2", false),
-            ("s3, bucket `b` at http://minio:9000", s3, false),
-            ("minio, bucket `b` at http://minio:9000", "own machines (4 at $0.35 an hour)", true),
-            ("embedded, in memory", s3, false),
+        use StoreKind::*;
+        for (kind, priced_store, is_billed) in [
+            (Aws, Some(Aws), true),
+            (Aws, Some(R2), false),
+            (Other, Some(Aws), false),
+            (Other, None, true),
+            (Embedded, Some(Aws), false),
         ] {
-            let question =
-                Question { store: store.to_owned(), prices: prices.to_owned(), ..Question::default() };
-            let text = said(
-                &question,
-                &[&step("1k", Outcome::Sustained)],
-                &["requests a second", "objects", prices],
-            );
-            assert_eq!(text.contains("would cost"), !is_billed, "{store}: {text}");
-            assert_eq!(text.contains("embedded store"), store.starts_with("embedded"), "{text}");
+            // The description decides nothing.
+            let store = "embedded, bucket `modelled: faults injected` on AWS S3".to_owned();
+            let store_traits = StoreTraits { kind, ..Default::default() };
+            let info = RunInfo { store, store_traits, priced_store, ..info_of("") };
+            let words = ["requests a second", "objects", &info.prices.name];
+            let text = said(&Question::of(&info), &[&step("1k", Outcome::Sustained)], &words);
+            assert_eq!(text.contains("would cost"), !is_billed, "{kind:?}: {text}");
+            assert_eq!(text.contains("embedded store"), kind == Embedded, "{text}");
         }
     }
 }

@@ -134,7 +134,7 @@ fn compared(s3: &Side, kafka: &Side) -> Option<Answer> {
         remarks.push("Give an objective, such as --slo 'p99<1s', to learn whether S3 is enough.".to_owned());
     }
     let figures = s3.figures(rate).chain(kafka.figures(rate)).collect();
-    Some(Answer { headline, is_good, rate, figures, remarks, caveat: s3.question.caveat(s3.at(rate)?) })
+    Some(Answer { headline, is_good, rate, figures, remarks, caveat: s3.question.caveat() })
 }
 
 #[cfg(test)]

@@ -9,12 +9,14 @@ use crate::analysis::Assertion;
 use crate::bench::{Config, Console, Rig, Side};
 use crate::cli::VERSION;
 use crate::cli::storage::connect;
+use crate::compat::formats::upgrade;
 use crate::exit::{Failure, interrupted};
 use crate::launch::Launcher;
 use crate::launch::fleet::Leader;
 use crate::launch::local::{Local, StoreFlags};
 use crate::model::config::{ProcessArgs, RunArgs, value_name};
 use crate::model::result::{RunInfo, TransportKind};
+use crate::model::store::{StoreKind, StoreTraits};
 use crate::model::units::Rate;
 use crate::output::console::{keep_stdout_for_json, say, say_faults};
 use crate::output::{lock_directory, prepare_directory};
@@ -80,6 +82,7 @@ impl Setup {
         Ok(Rig {
             sides,
             launcher,
+            upgrade,
             has_results: false,
             given: (args.run, args.poll),
             output_dir: args.output.output_dir,
@@ -136,6 +139,15 @@ impl SetupArgs {
             (Some(_), Some(_)) => "in files".to_owned(),
         };
         info.store = format!("{backend}, {}", with_injected(place));
+        let configured = StoreTraits {
+            kind: match (&server, &store.endpoint) {
+                (Some(_), _) => StoreKind::Embedded,
+                (None, Some(endpoint)) => StoreKind::at(endpoint.host_str().unwrap_or_default()),
+                (None, None) => StoreKind::Aws,
+            },
+            is_modelled: info.store_model.is_some(),
+            has_faults: info.faults.is_some(),
+        };
         info.unsigned_payload = store.unsigned_payload();
         let (flags, prefix) = (self.store_flags(&store), &self.output.prefix);
 
@@ -145,7 +157,11 @@ impl SetupArgs {
         let store = connected
             .inspect_err(|_| say_faults("before the first rate: ", &faults()))?
             .with_hedging(info.hedging);
-        config.round_trips_us = floor::measure(&store, prefix, stop).await;
+        info.store_traits = configured.with_header(store.server().as_deref());
+        // These requests would use up faults that are meant for the run.
+        if !info.store_traits.has_faults {
+            config.round_trips_us = floor::measure(&store, prefix, stop).await;
+        }
         Ok((Side { config, transport: Box::new(Tables::new(store, prefix.clone(), server)) }, flags))
     }
 

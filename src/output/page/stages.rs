@@ -5,8 +5,8 @@ use strum::VariantArray;
 
 use super::axis::number;
 use crate::analysis::{Question, RateResult, Sweep};
-use crate::compat::formats::UNKNOWN;
 use crate::measure::Stage;
+use crate::output::table::UNKNOWN;
 
 /// A bar for each rate.
 pub(super) fn stages(sweeps: &[Sweep]) -> Markup {

@@ -5,11 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use maud::{Markup, html};
 
 use crate::analysis::{RateResult, Sweep};
-use crate::compat::formats::{COUNTS_THROTTLED, UNKNOWN, is_unknown};
 use crate::model::events::Purpose;
 use crate::model::units::grouped;
 use crate::output::findings::rate_rows;
-use crate::output::table::Row;
+use crate::output::table::{Row, UNKNOWN};
 
 pub(super) fn rates(sweeps: &[Sweep]) -> Markup {
     html! { (titled("Rates", &rate_rows(sweeps))) (reasons(sweeps)) }
@@ -65,9 +64,9 @@ pub(super) fn requests(sweeps: &[Sweep]) -> Markup {
         let rows = || requests.iter().flat_map(|requests| &requests.rows);
         let attempts = |purpose| requests.iter().map(|requests| requests.attempts(purpose)).sum();
         let counts = PURPOSES.iter().map(|&(_, purpose)| attempts(purpose));
-        let throttled = match rate.format >= COUNTS_THROTTLED {
-            true => grouped(rows().map(|row| row.throttled).sum()),
-            false => UNKNOWN.to_owned(),
+        let throttled = match rate.lacks.throttled {
+            true => UNKNOWN.to_owned(),
+            false => grouped(rows().map(|row| row.throttled).sum()),
         };
         counts.chain([rows().map(|row| row.failed).sum()]).map(grouped).chain([throttled]).collect()
     };
@@ -127,10 +126,12 @@ pub(super) fn titled(title: &str, rows: &[Row]) -> Markup {
 
 /// The configuration of the sweeps. If there are several, the settings in which they differ come first.
 pub(super) fn configuration(sweeps: &[Sweep]) -> Markup {
-    let settings: Vec<_> = sweeps
-        .iter()
-        .map(|sweep| sweep.rates.first().map(RateResult::settings).unwrap_or_default())
-        .collect();
+    let shown = |rate: &RateResult| {
+        let mut settings = rate.settings().by_name();
+        settings.extend(rate.lacks.settings.iter().map(|&name| (name.to_owned(), UNKNOWN.to_owned())));
+        settings
+    };
+    let settings: Vec<_> = sweeps.iter().map(|sweep| shown(&sweep.rates[0])).collect();
     let names: BTreeSet<_> = settings.iter().flat_map(BTreeMap::keys).collect();
     let differs = |name: &String| settings.iter().any(|others| others.get(name) != settings[0].get(name));
     let (different, same): (Vec<_>, Vec<_>) = names.into_iter().partition(|name| differs(name));
@@ -143,7 +144,7 @@ pub(super) fn configuration(sweeps: &[Sweep]) -> Markup {
                     tbody { @for name in different.iter().chain(&same) { tr {
                         th scope="row" { (name) }
                         @for settings in &settings { td.text {
-                            @if is_unknown(settings, name) { (UNKNOWN) } @else { (settings.get(*name).map_or("", String::as_str)) }
+                            (settings.get(*name).map_or("", String::as_str))
                         } }
                     } } }
                 }

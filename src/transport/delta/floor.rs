@@ -32,10 +32,6 @@ fn median_us(trips: &[RoundTrip], trip: Trip) -> Option<u64> {
 
 /// Measures it before a bench; `None` if that fails or takes too long.
 pub(crate) async fn measure(store: &Store, prefix: &Prefix, stop: &CancellationToken) -> Option<u64> {
-    // These requests would use up faults that are meant for the run.
-    if store.server().is_some_and(|server| server.contains("faults injected")) {
-        return None;
-    }
     let stop = async { _ = tokio::time::timeout(TIMEOUT, stop.cancelled()).await };
     let trips = [Trip::Put, Trip::ConditionalPut, Trip::Get];
     let trips = round_trips_of(&trips, store, prefix, COUNT, BODY_BYTES, stop).await;

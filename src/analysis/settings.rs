@@ -1,0 +1,157 @@
+//! In which settings runs differ.
+//!
+//! Every field of [`RunInfo`] counts, a new one too, unless a question leaves it out by giving it the same value in all runs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use crate::model::config::defaults;
+use crate::model::result::RunInfo;
+use crate::model::store::comparable_header;
+
+/// What an older result doesn't record. It has placeholders there, which are neither shown nor compared.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Lacks {
+    /// By their paths in `run` of `{rate}.json`.
+    pub(crate) settings: Vec<&'static str>,
+    /// How many requests were throttled.
+    pub(crate) throttled: bool,
+    /// The rounding of the warm-up to whole commit intervals.
+    pub(crate) rounded_warmup: bool,
+}
+
+/// What a rate was run with, or is about to be.
+#[derive(Clone, Debug)]
+pub(crate) struct Settings {
+    pub(super) info: RunInfo,
+    /// The store's `Server` header.
+    pub(super) server: Option<String>,
+    pub(super) lacks: Lacks,
+}
+
+impl Settings {
+    pub(super) fn planned(info: &RunInfo) -> Self {
+        Self { info: info.clone(), server: None, lacks: Lacks::default() }
+    }
+
+    /// Those that have a value, as text, by their paths in `run` of `{rate}.json`, such as `machine.cpu`.
+    pub(crate) fn by_name(&self) -> BTreeMap<String, String> {
+        fn add(path: String, value: Value, all: &mut BTreeMap<String, String>) {
+            match value {
+                Value::Object(fields) => {
+                    let dot = if path.is_empty() { "" } else { "." };
+                    fields
+                        .into_iter()
+                        .for_each(|(name, value)| add(format!("{path}{dot}{name}"), value, all));
+                }
+                Value::Null => {}
+                Value::String(text) => all.extend((!text.is_empty()).then_some((path, text))),
+                other => drop(all.insert(path, other.to_string())),
+            }
+        }
+        let mut all = BTreeMap::new();
+        add(String::new(), serde_json::to_value(&self.info).unwrap_or_default(), &mut all);
+        add("store_server".to_owned(), self.server.clone().into(), &mut all);
+        all.retain(|name, _| !self.lacks.settings.contains(&name.as_str()));
+        all
+    }
+
+    /// Leaves out what may differ between the rates of a sweep, one that was resumed included.
+    pub(super) fn of_sweep(&mut self) {
+        self.of_any_build();
+        // It follows from other settings, which the user knows better.
+        self.info.run.measured_seconds = 0.0;
+        self.server = None;
+    }
+
+    /// Leaves out what has no effect on the figures.
+    pub(super) fn of_figures(&mut self) {
+        self.of_any_build();
+        let info = &mut self.info;
+        (info.broker_usd_per_month, info.tags) = Default::default();
+        info.run.percentiles = defaults();
+        if let Some(faults) = &mut info.faults {
+            // Its rules count, wherever they come from.
+            (faults.file, info.delays) = Default::default();
+        }
+    }
+
+    /// Also leaves out the commit interval, and the settings that follow from it.
+    pub(super) fn of_tuning(&mut self) {
+        self.of_figures();
+        let RunInfo { run, poll_interval_ms, .. } = &mut self.info;
+        (run.commit, run.group_commit) = (defaults(), defaults());
+        (*poll_interval_ms, run.warmup_seconds, run.measured_seconds) = Default::default();
+    }
+
+    fn of_any_build(&mut self) {
+        let info = &mut self.info;
+        (info.begun, info.version, info.deltalake_version, info.objective) = Default::default();
+        // The prices themselves count.
+        info.priced_store = None;
+        self.server = self.server.as_deref().map(comparable_header);
+    }
+}
+
+/// The names of the settings that aren't the same in all runs, of those that `reduce` leaves. What one of the runs doesn't
+/// record belongs to the difference between the builds.
+pub(super) fn differing(runs: &[Settings], reduce: fn(&mut Settings)) -> BTreeSet<String> {
+    let unknown: Vec<_> = runs.iter().flat_map(|run| run.lacks.settings.iter().copied()).collect();
+    let rounds_warmup = runs.iter().any(|run| run.lacks.rounded_warmup);
+    let reduced = runs.iter().cloned().map(|mut settings| {
+        let run = &mut settings.info.run;
+        if rounds_warmup {
+            let interval = run.commit.interval().as_secs_f64();
+            run.warmup_seconds = run.warmup_seconds.map(|given| (given / interval - 1e-9).ceil() * interval);
+        }
+        settings.lacks.settings.clone_from(&unknown);
+        reduce(&mut settings);
+        settings.by_name()
+    });
+    let runs: Vec<_> = reduced.collect();
+    let differs = |name: &&String| runs.windows(2).any(|two| two[0].get(*name) != two[1].get(*name));
+    runs.iter().flat_map(BTreeMap::keys).filter(differs).cloned().collect()
+}
+
+/// Whether two transports were given the same work, so that they can be held against each other.
+pub(super) fn is_same_workload(a: &RunInfo, b: &RunInfo) -> bool {
+    let of = |info: &RunInfo| {
+        let (run, processes) = (&info.run, info.run.processes);
+        let messages = (info.message.bytes(), info.payload_file.as_ref().map(|file| file.records));
+        let roles = (processes.producers, processes.consumers, processes.tables);
+        (messages, roles, run.arrival.arrival, run.keys.keys, run.subscription.subscription.clone())
+    };
+    of(a) == of(b)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::tests::info_of;
+
+    #[test]
+    fn each_question_has_the_settings_that_count_for_it() {
+        let of = |flags, server: &str| Settings {
+            server: Some(server.to_owned()),
+            ..Settings::planned(&info_of(flags))
+        };
+        let base = of("", "s3mq/0.1.0");
+        let differs =
+            |other: &Settings, reduce| Vec::from_iter(differing(&[base.clone(), other.clone()], reduce));
+        let mut later = of("--percentiles 50", "s3mq/0.2.0");
+        later.info.version = "0.2.0".to_owned();
+        assert!(differs(&later, Settings::of_figures).is_empty());
+        assert_eq!(differs(&later, Settings::of_sweep), ["percentiles"]);
+        assert_eq!(differs(&of("", "MinIO"), Settings::of_figures), ["store_server"]);
+
+        let mut faster = of("--autocommit-duration-ms 100 --keys 5", "s3mq/0.1.0");
+        assert_eq!(
+            differs(&faster, Settings::of_figures),
+            ["autocommit_duration_ms", "keys", "poll_interval_ms"]
+        );
+        assert_eq!(differs(&faster, Settings::of_tuning), ["keys"]);
+        faster.lacks.settings.push("keys");
+        assert!(differs(&faster, Settings::of_tuning).is_empty());
+    }
+}

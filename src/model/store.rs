@@ -1,0 +1,101 @@
+//! What kind of store a run measured. Answers go by these facts, and descriptions are only shown.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// Whose store it is, as far as answers depend on that.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum StoreKind {
+    /// s3mq's own server, in the bench or as `s3mq serve`.
+    Embedded,
+    /// Amazon S3.
+    Aws,
+    /// Cloudflare R2.
+    R2,
+    /// Any other store, or Kafka.
+    #[default]
+    #[serde(other)]
+    Other,
+}
+
+impl StoreKind {
+    /// The kind of the store at an endpoint with this host.
+    pub(crate) fn at(host: &str) -> Self {
+        let domains = [
+            (".amazonaws.com", Self::Aws),
+            (".amazonaws.com.cn", Self::Aws),
+            (".r2.cloudflarestorage.com", Self::R2),
+        ];
+        domains.into_iter().find(|(domain, _)| host.ends_with(domain)).map_or(Self::Other, |(_, kind)| kind)
+    }
+}
+
+/// What a store is, and what was done to it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct StoreTraits {
+    /// Whose store it is.
+    pub(crate) kind: StoreKind,
+    /// Whether a latency model set its times.
+    pub(crate) is_modelled: bool,
+    /// Whether faults were injected.
+    pub(crate) has_faults: bool,
+}
+
+/// The product in the `Server` header of s3mq's own server.
+const OWN_PRODUCT: &str = "s3mq";
+
+impl StoreTraits {
+    /// Adds what a store says of itself in its `Server` header: `PRODUCT/VERSION`, and from s3mq's server or proxy a comment
+    /// such as `(modelled: s3-express; faults injected)`.
+    pub(crate) fn with_header(self, header: Option<&str>) -> Self {
+        let header = header.unwrap_or_default();
+        let has_note = |name| header.split(['(', ';', ':', ')']).skip(1).any(|note| note.trim() == name);
+        Self {
+            kind: match header.split(['/', ' ']).next() {
+                Some(OWN_PRODUCT) => StoreKind::Embedded,
+                Some("AmazonS3") => StoreKind::Aws,
+                _ => self.kind,
+            },
+            is_modelled: self.is_modelled || has_note("modelled"),
+            has_faults: self.has_faults || has_note("faults injected"),
+        }
+    }
+}
+
+/// A `Server` header as runs are compared by it. The version of s3mq's own server is that of the build, which may differ.
+pub(crate) fn comparable_header(header: &str) -> String {
+    match header.split_once('/') {
+        Some((OWN_PRODUCT, rest)) => format!("{OWN_PRODUCT}{}", rest.trim_start_matches(|c| c != ' ')),
+        _ => header.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::StoreKind::*;
+    use super::*;
+
+    #[test]
+    fn a_store_is_known_by_its_host_and_its_header() {
+        for (host, header, kind, is_modelled, has_faults) in [
+            ("s3.eu-west-1.amazonaws.com", None, Aws, false, false),
+            ("a.amazonaws.com.example.org", Some("MinIO"), Other, false, false),
+            ("id.r2.cloudflarestorage.com", Some("cloudflare"), R2, false, false),
+            ("gateway", Some("AmazonS3"), Aws, false, false),
+            ("proxy", Some("MinIO (faults injected)"), Other, false, true),
+            ("localhost", Some("s3mq/0.1.0 (modelled: s3-express)"), Embedded, true, false),
+            ("localhost", Some("s3mq/0.1.0 (modelled: a; faults injected)"), Embedded, true, true),
+        ] {
+            let traits = StoreTraits { kind: StoreKind::at(host), ..Default::default() }.with_header(header);
+            assert_eq!(traits, StoreTraits { kind, is_modelled, has_faults }, "{host}, {header:?}");
+        }
+    }
+
+    #[test]
+    fn only_the_version_of_the_own_server_is_not_compared() {
+        assert_eq!(comparable_header("s3mq/0.2.0"), "s3mq");
+        assert_eq!(comparable_header("s3mq/0.1.0 (modelled: a)"), "s3mq (modelled: a)");
+        assert_eq!(comparable_header("nginx/1.2"), "nginx/1.2");
+    }
+}
