@@ -82,7 +82,7 @@ pub(crate) enum BenchError {
         /// Which child: `preload`, `consumer`, `producer 2 of 6`.
         role: String,
         /// What happened to it.
-        problem: String,
+        problem: step::Problem,
     },
 }
 

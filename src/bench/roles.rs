@@ -7,7 +7,7 @@ use futures::future::{join_all, select_all};
 use tokio::time::Instant;
 
 use super::deadlines::IdleTimeout;
-use super::step::{INTERRUPTED, NOT_ALONE, ended_early};
+use super::step::{Problem, ended_early};
 use crate::analysis::timeline::had_by_all;
 use crate::launch::{Said, Worker};
 use crate::model::events::{Consumed, Ended, Produced};
@@ -72,13 +72,13 @@ impl Running {
     }
 
     /// Fails if it didn't end as expected.
-    pub(super) fn ended(&mut self, status: ExitStatus) -> Result<(), String> {
+    pub(super) fn ended(&mut self, status: ExitStatus) -> Result<(), Problem> {
         self.has_ended = true;
         match &self.account {
             Some(Account::Produced(_)) if status.success() => Ok(()),
             Some(Account::Consumed(consumed)) => match consumed.summary.ended {
-                Ended::Interrupted if !self.is_asked_to_end => Err(INTERRUPTED.to_owned()),
-                Ended::StillSending => Err(NOT_ALONE.to_owned()),
+                Ended::Interrupted if !self.is_asked_to_end => Err(Problem::Interrupted),
+                Ended::StillSending => Err(Problem::NotAlone),
                 _ => Ok(()),
             },
             _ => Err(ended_early(status)),

@@ -40,9 +40,22 @@ pub(super) struct Step<'a> {
     pub(super) console: &'a mut Console,
 }
 
-pub(super) const INTERRUPTED: &str = "was interrupted by somebody else";
-pub(super) const NOT_ALONE: &str =
-    "ended while another producer was sending; nobody else may write to the tables of a bench";
+/// Why a process ends its rate, as the end of a sentence about it.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Problem {
+    #[error("was interrupted by somebody else")]
+    Interrupted,
+    #[error("ended while another producer was sending; nobody else may write to the tables of a bench")]
+    NotAlone,
+    #[error("{0}")]
+    Other(String),
+}
+
+impl From<String> for Problem {
+    fn from(text: String) -> Self {
+        Self::Other(text)
+    }
+}
 
 /// How much later than its children a bench may receive a signal that was sent to all of them.
 const SIGNAL_SKEW: Duration = Duration::from_secs(1);
@@ -64,9 +77,8 @@ impl Step<'_> {
     pub(super) async fn run(&mut self) -> Result<(StepReport, WholeTimeline), BenchError> {
         match self.run_to_its_end().await {
             // A signal that is sent to all processes may reach the children first.
-            Err(BenchError::Role { problem, .. })
-                if problem == INTERRUPTED
-                    && tokio::time::timeout(SIGNAL_SKEW, self.stop.cancelled()).await.is_ok() =>
+            Err(BenchError::Role { problem: Problem::Interrupted, .. })
+                if tokio::time::timeout(SIGNAL_SKEW, self.stop.cancelled()).await.is_ok() =>
             {
                 Err(BenchError::Interrupted)
             }
@@ -111,7 +123,7 @@ impl Step<'_> {
                 biased;
                 () = self.stop.cancelled() => return Err(BenchError::Interrupted),
                 said = child.next() => said.map_err(|error| self.failed("preload", format!("failed: {error}")))?,
-                _ = ticks.next() => if idle.tick() { break was_idle(limit) } else { continue },
+                _ = ticks.next() => if idle.tick() { break was_idle(limit).into() } else { continue },
             };
             idle.reset();
             match said {
@@ -202,8 +214,8 @@ impl Step<'_> {
     }
 
     /// The error for a `problem` of the process called `name`.
-    fn failed(&self, name: &str, problem: String) -> BenchError {
-        BenchError::Role { rate: self.rate, role: name.to_owned(), problem }
+    fn failed(&self, name: &str, problem: impl Into<Problem>) -> BenchError {
+        BenchError::Role { rate: self.rate, role: name.to_owned(), problem: problem.into() }
     }
 
     /// Reads the events of all processes until they have ended, and starts the producers meanwhile. Asks consumers to end
@@ -255,7 +267,7 @@ impl Step<'_> {
                 }
                 Ok(Said::Event(event)) => heard.event(index, event),
                 Ok(Said::Ended(status)) => process.ended(status),
-                Err(error) => Err(format!("failed: {error}")),
+                Err(error) => Err(format!("failed: {error}").into()),
             };
             taken.map_err(|problem| self.failed(&heard.roles.0[index].name, problem))?;
             self.begin_drain(&mut heard.roles);
@@ -391,7 +403,7 @@ struct Heard {
 }
 
 impl Heard {
-    fn event(&mut self, index: usize, event: Event) -> Result<(), String> {
+    fn event(&mut self, index: usize, event: Event) -> Result<(), Problem> {
         let process = &mut self.roles.0[index];
         match event {
             Event::Progress { messages, unanswered_seconds } => {
@@ -422,16 +434,20 @@ impl Heard {
 }
 
 /// The problem of a child that reported a failure.
-fn failure(error: &str, exit_code: u8) -> String {
-    if exit_code == Exit::Interrupted.code() { INTERRUPTED.to_owned() } else { format!("failed: {error}") }
+fn failure(error: &str, exit_code: u8) -> Problem {
+    if exit_code == Exit::Interrupted.code() {
+        Problem::Interrupted
+    } else {
+        format!("failed: {error}").into()
+    }
 }
 
-pub(super) fn ended_early(status: ExitStatus) -> String {
+pub(super) fn ended_early(status: ExitStatus) -> Problem {
     // A signal may have killed the child before it had installed its handlers.
     let signals = [Signal::INT, Signal::TERM, Signal::HUP].map(|signal| Some(signal.as_raw()));
     let is_interrupted = status.code() == Some(i32::from(Exit::Interrupted.code()));
     if is_interrupted || signals.contains(&status.signal()) {
-        return INTERRUPTED.to_owned();
+        return Problem::Interrupted;
     }
-    format!("ended early ({status})")
+    format!("ended early ({status})").into()
 }

@@ -221,29 +221,35 @@ fn literal(text: &str) -> Value {
 /// The options of the running command. Its file may be a pipe, which can't be read again.
 static RUNNING: OnceLock<ArgMatches> = OnceLock::new();
 
-/// Keeps the options of the running command for [`given_flags`].
+/// Keeps the options of the running command for [`typed_options`].
 pub(super) fn remember(matches: &ArgMatches) {
     RUNNING.get_or_init(|| matches.clone());
 }
 
-/// The options on the command line of the running command and in its `--config` file, as flags for a shell, except those in
-/// `but_for`.
-pub(super) fn given_flags(but_for: &[&str]) -> Vec<String> {
+/// The options on the command line of the running command and in its `--config` file, with their values.
+fn typed_options() -> Vec<(Arg, Vec<String>)> {
     let definition = Cli::definition();
     let Some((name, matches)) = RUNNING.get().and_then(ArgMatches::subcommand) else { return Vec::new() };
-    let Some(command) = definition.find_subcommand(name) else { return Vec::new() };
+    let options =
+        definition.find_subcommand(name).into_iter().flat_map(|command| options_of(matches, command));
+    let is_typed =
+        |option: &Arg| matches.value_source(option.get_id().as_str()) == Some(ValueSource::CommandLine);
+    options.filter(|(option, _)| is_typed(option)).map(|(option, values)| (option.clone(), values)).collect()
+}
+
+/// Whether the command line or its file, and not just a variable, has an option with such a name.
+pub(super) fn is_typed(is_it: impl Fn(&str) -> bool) -> bool {
+    typed_options().iter().filter_map(|(option, _)| option.get_long()).any(is_it)
+}
+
+/// These options as flags for a shell, except those in `but_for`.
+pub(super) fn given_flags(but_for: &[&str]) -> Vec<String> {
     let mut flags = Vec::new();
-    for (option, values) in options_of(matches, command) {
-        let name = option.get_long().unwrap_or_default();
-        if but_for.contains(&name)
-            || matches.value_source(option.get_id().as_str()) != Some(ValueSource::CommandLine)
-        {
-            continue;
-        }
-        if is_switch(option) {
-            flags.push(format!("--{name}"));
-        } else {
-            flags.extend(values.iter().map(|value| flag(name, value)));
+    for (option, values) in typed_options() {
+        match option.get_long().unwrap_or_default() {
+            name if but_for.contains(&name) => {}
+            name if is_switch(&option) => flags.push(format!("--{name}")),
+            name => flags.extend(values.iter().map(|value| flag(name, value))),
         }
     }
     flags

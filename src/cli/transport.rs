@@ -3,7 +3,7 @@
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command};
 
-use super::config_file::given_flags;
+pub(super) use super::config_file::is_typed;
 use crate::exit::Failure;
 use crate::model::kafka::KafkaArgs;
 use crate::model::result::TransportKind::{self, Delta, Kafka};
@@ -51,11 +51,6 @@ impl TransportArgs {
 
 pub(super) fn names_a_cluster(kafka: &KafkaArgs) -> bool {
     kafka.kafka_bootstrap.is_some() || kafka.kafka_properties.is_some() || !kafka.kafka_config.is_empty()
-}
-
-/// Whether the command line, and not just a variable, has an option with such a name.
-pub(super) fn is_typed(is_it: impl Fn(&str) -> bool) -> bool {
-    given_flags(&[]).iter().filter_map(|flag| flag.strip_prefix("--")?.split([' ', '=']).next()).any(is_it)
 }
 
 /// Options of tables. Beside Kafka, they apply to the Delta side.

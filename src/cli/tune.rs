@@ -3,7 +3,7 @@
 use clap::Args as ClapArgs;
 
 use super::bench::{ObjectiveArgs, SetupArgs};
-use super::config_file::given_flags;
+use super::config_file::{given_flags, is_typed};
 use crate::analysis::Assertion;
 use crate::bench::tune;
 use crate::exit::{Exit, Failure};
@@ -41,7 +41,7 @@ pub(super) struct Args {
 }
 
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
-    if given_flags(&[]).iter().any(|flag| flag.starts_with("--autocommit-duration-ms")) {
+    if is_typed(|name| name == "autocommit-duration-ms") {
         return Err(Failure::usage(
             "--autocommit-duration-ms is what is looked for: give --commit-intervals",
         ));
