@@ -96,6 +96,7 @@ pub(crate) fn nothing_measured() -> StepReport {
         bench_pause_seconds: 0.0,
         rss_growth: RssGrowth { producer: None, consumer: None },
         pause_effect: None,
+        lost_leases: Vec::new(),
         producer,
         consumer,
         producers: Vec::new(),

@@ -11,6 +11,7 @@ use super::step::{Problem, ended_early};
 use crate::analysis::timeline::had_by_all;
 use crate::launch::{Said, Worker};
 use crate::model::events::{Consumed, Ended, Produced};
+use crate::model::lease::{LeaseLoss, LostLease};
 use crate::model::result::Process;
 use crate::model::role::{Kind, Role, ready_timeout};
 use crate::roles::Timeout;
@@ -43,6 +44,7 @@ pub(super) struct Running {
     pub(super) drain: Option<Timeout>,
     /// Whether it had not caught up when the drain deadline passed, and was asked to end.
     pub(super) is_asked_to_end: bool,
+    pub(super) lost_lease: Option<LeaseLoss>,
     pub(super) account: Option<Account>,
 }
 
@@ -62,6 +64,7 @@ impl Running {
             unanswered: Duration::ZERO,
             drain: None,
             is_asked_to_end: false,
+            lost_lease: None,
             account: None,
         }
     }
@@ -75,6 +78,7 @@ impl Running {
     pub(super) fn ended(&mut self, status: ExitStatus) -> Result<(), Problem> {
         self.has_ended = true;
         match &self.account {
+            _ if self.lost_lease.is_some() => Ok(()),
             Some(Account::Produced(_)) if status.success() => Ok(()),
             Some(Account::Consumed(consumed)) => match consumed.summary.ended {
                 Ended::Interrupted if !self.is_asked_to_end => Err(Problem::Interrupted),
@@ -135,6 +139,20 @@ impl Roles {
     pub(super) fn received(&self, has_shares: bool) -> u64 {
         let consumers = self.of(Kind::Consumer).map(|consumer| (consumer.table, consumer.messages));
         if has_shares { consumers.map(|(_, messages)| messages).sum() } else { had_by_all(consumers) }
+    }
+
+    /// Whether the process at `index` lost its lease, and another consumer of its table is left to get its messages.
+    pub(super) fn is_replaced(&self, index: usize) -> bool {
+        let Running { lost_lease, table, .. } = &self.0[index];
+        lost_lease.is_some()
+            && self.of(Kind::Consumer).any(|other| other.table == *table && other.lost_lease.is_none())
+    }
+
+    pub(super) fn lost_leases(&self) -> Vec<LostLease> {
+        self.0
+            .iter()
+            .filter_map(|one| Some(LostLease { consumer: one.number, loss: one.lost_lease? }))
+            .collect()
     }
 
     /// Ends all processes that have not ended.

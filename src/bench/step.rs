@@ -340,6 +340,7 @@ impl Step<'_> {
         let Heard { roles, timeline, marks, retention, longest_pause } = heard;
         let (rate, info) = (self.rate, &self.config.info);
         let run = &info.run;
+        let lost_leases = roles.lost_leases();
         let (mut producers, mut consumers) = roles.accounts();
         let producer = whole::producer(&mut producers)?;
         let consumer = whole::consumer(&mut consumers, &run.percentiles.percentiles)?;
@@ -360,6 +361,7 @@ impl Step<'_> {
             consumers: &consumers,
             producer: &producer,
             consumer: &consumer,
+            lost_leases: &lost_leases,
             timeline: &timeline.rows,
         });
         let grown = |rss_bytes| growth(&timeline.rows, interval_seconds, warmup_seconds, rss_bytes);
@@ -382,6 +384,7 @@ impl Step<'_> {
             bench_pause_seconds,
             rss_growth,
             pause_effect: timeline.pause_effect.clone(),
+            lost_leases,
             producer,
             consumer,
             producers,
@@ -404,6 +407,7 @@ struct Heard {
 
 impl Heard {
     fn event(&mut self, index: usize, event: Event) -> Result<(), Problem> {
+        let is_replaced = matches!(event, Event::Failed { .. }) && self.roles.is_replaced(index);
         let process = &mut self.roles.0[index];
         match event {
             Event::Progress { messages, unanswered_seconds } => {
@@ -413,6 +417,10 @@ impl Heard {
             }
             Event::Produced(account) => process.account = Some(Account::Produced(account)),
             Event::Consumed(account) => process.account = Some(Account::Consumed(account)),
+            Event::LostLease { loss, consumed } => {
+                (process.lost_lease, process.account) = (Some(loss), Some(Account::Consumed(consumed)));
+            }
+            Event::Failed { .. } if is_replaced => {}
             Event::Failed { error, exit_code, .. } => return Err(failure(&error, exit_code)),
             Event::Sent(interval) => {
                 process.interval = Some(interval.index);

@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::analysis::timeline::TimelineRow;
 use crate::measure::theil_sen_slope;
 use crate::model::events::{Consumed, ConsumerSummary, Produced, ProducerSummary};
+use crate::model::lease::{LeaseLossCause, LostLease};
 use crate::model::result::{Outcome, Process, Verdict};
 use crate::model::units::Rate;
 use crate::model::workload::PartitionBy;
@@ -25,6 +26,7 @@ pub(super) struct Evidence<'a> {
     pub(crate) producer: &'a ProducerSummary,
     /// All consumers together.
     pub(crate) consumer: &'a ConsumerSummary,
+    pub(crate) lost_leases: &'a [LostLease],
     pub(crate) timeline: &'a [TimelineRow],
 }
 
@@ -49,16 +51,22 @@ const LATE_PACER_US: u64 = 20_000;
 /// Returns the verdict, with the reasons against `sustained`.
 pub(super) fn verdict(evidence: &Evidence<'_>) -> Verdict {
     let is_whole = evidence.consumer.is_whole();
-    let mut reasons: Vec<_> = if is_whole {
-        [evidence.shortfall(), evidence.growth(), evidence.lag(), evidence.too_short()]
-            .into_iter()
-            .flatten()
-            .collect()
+    let lost_lease = |consumer: &Process<Consumed>| {
+        evidence.lost_leases.iter().find(|lost| lost.consumer == consumer.number)
+    };
+    let of_lease =
+        |consumer: &Process<Consumed>| Some(format!("the {} {}", consumer.name, lost_lease(consumer)?.loss));
+    let mut reasons: Vec<_> = evidence.consumers.iter().filter_map(of_lease).collect();
+    if is_whole {
+        let checks = [evidence.shortfall(), evidence.growth(), evidence.lag(), evidence.too_short()];
+        reasons.extend(checks.into_iter().flatten());
     } else {
         // This isn't just a consumer that had not caught up: messages that it had not read yet don't count as lost.
-        vec!["committed messages did not come through whole".to_owned()]
+        reasons.push("committed messages did not come through whole".to_owned());
+    }
+    let is_behind = |consumer: &&Process<Consumed>| {
+        !consumer.account.summary.ended.has_all() && lost_lease(consumer).is_none()
     };
-    let is_behind = |consumer: &&Process<Consumed>| !consumer.account.summary.ended.has_all();
     let behind: Vec<_> =
         evidence.consumers.iter().filter(is_behind).map(|consumer| consumer.name.as_str()).collect();
     if !behind.is_empty() {
@@ -78,7 +86,8 @@ pub(super) fn verdict(evidence: &Evidence<'_>) -> Verdict {
     // Throttling and pauses of the processes add latency at sustained rates too.
     bounds.extend(evidence.throttled());
     bounds.extend(evidence.standstills());
-    let harness_bound = !bounds.is_empty();
+    let harness_bound = !bounds.is_empty()
+        || evidence.lost_leases.iter().any(|lost| lost.loss.cause == LeaseLossCause::NotScheduled);
     reasons.extend(bounds);
     Verdict { outcome, harness_bound, reasons }
 }
@@ -331,6 +340,7 @@ mod tests {
                 consumer: &consumers[0].account.summary,
                 producers: &producers,
                 consumers: &consumers,
+                lost_leases: &[],
                 timeline: &self.timeline,
             })
         }

@@ -10,6 +10,7 @@ use tokio::time::Interval;
 pub use crate::measure::LatencySummary;
 use crate::measure::{ChosenPercentile, Integrity, Latencies, Sample, StageSummary};
 use crate::model::cost::Load;
+use crate::model::lease::LeaseLoss;
 use crate::system::machine::ResourceUsage;
 pub use s3mq_queue::CheckpointOutcome;
 pub use s3mq_queue::storage::{Purpose, RequestRow, StoreClock};
@@ -60,6 +61,13 @@ pub(crate) enum Event {
     Produced(Box<Produced>),
     /// A consumer has finished.
     Consumed(Box<Consumed>),
+    /// A consumer of a subscription has lost its lease. `Failed` follows.
+    LostLease {
+        #[serde(flatten)]
+        loss: LeaseLoss,
+        /// What it had received until then. It counts as interrupted.
+        consumed: Box<Consumed>,
+    },
     /// The role failed. The process ends with `exit_code`.
     Failed {
         /// The error message, on one line.

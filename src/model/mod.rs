@@ -5,6 +5,7 @@ pub(crate) mod cost;
 pub(crate) mod events;
 pub(crate) mod fleet;
 pub(crate) mod kafka;
+pub(crate) mod lease;
 pub(crate) mod result;
 pub(crate) mod role;
 pub(crate) mod steady;

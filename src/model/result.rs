@@ -16,6 +16,7 @@ use crate::model::cost::{Cost, Prices};
 use crate::model::events::{Consumed, ConsumerSummary, MaintenanceRound, Mark, Produced, ProducerSummary};
 use crate::model::fleet::FleetReport;
 use crate::model::kafka::KafkaInfo;
+use crate::model::lease::LostLease;
 use crate::model::store::{StoreKind, StoreTraits};
 use crate::model::units::{Rate, Seconds};
 use crate::model::workload::{MAX_BATCH_BYTES, PayloadFormat};
@@ -286,6 +287,9 @@ pub(crate) struct StepReport {
     pub(crate) rss_growth: RssGrowth,
     /// How a consumer's pause affected the others; `None` if none paused.
     pub(crate) pause_effect: Option<PauseEffect>,
+    /// The consumers of a subscription that lost their lease and ended early. The others went on.
+    #[serde(default)]
+    pub(crate) lost_leases: Vec<LostLease>,
     /// The summary of all producers together.
     pub(crate) producer: ProducerSummary,
     /// The summary of all consumers together.

@@ -161,6 +161,7 @@ fn columns(info: &RunInfo, step: &StepReport) -> Vec<(String, Cell)> {
         text("delays", &info.delays),
         text("transport", &step.transport.to_string()),
         seconds("clock_uncertainty", step.uncertainty_seconds()),
+        count("lost_leases", step.lost_leases.len() as u64),
     ]);
     columns
 }

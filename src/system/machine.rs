@@ -1,7 +1,7 @@
 //! The resource usage of this process, and a description of its machine.
 
-use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::collections::VecDeque;
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use rustix::time::{ClockId, clock_gettime};
@@ -31,21 +31,63 @@ pub struct ResourceUsage {
 }
 
 static QUOTA_AT_START: OnceLock<Option<CpuQuota>> = OnceLock::new();
-static LONGEST_PAUSE_NS: AtomicU64 = AtomicU64::new(0);
+static PAUSES: Mutex<Pauses> = Mutex::new(Pauses::NONE);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+/// The times in which a process did not run. Times are those of the monotonic clock.
+struct Pauses {
+    /// When the thread that watches was last awake.
+    looked_ns: Option<u64>,
+    longest_ns: u64,
+    /// The end and the length of the latest ones.
+    latest: VecDeque<(u64, u64)>,
+}
+
+impl Pauses {
+    const NONE: Self = Self { looked_ns: None, longest_ns: 0, latest: VecDeque::new() };
+    /// Those of a minute or more.
+    const KEPT: usize = 600;
+
+    fn late_ns(&self, now_ns: u64) -> u64 {
+        self.looked_ns.map_or(0, |looked_ns| now_ns.saturating_sub(looked_ns + LOOK_EVERY.as_nanos() as u64))
+    }
+
+    fn look(&mut self, now_ns: u64) {
+        let late_ns = self.late_ns(now_ns);
+        if self.latest.len() == Self::KEPT {
+            self.latest.pop_front();
+        }
+        self.latest.push_back((now_ns, late_ns));
+        (self.looked_ns, self.longest_ns) = (Some(now_ns), self.longest_ns.max(late_ns));
+    }
+
+    fn within(&self, now_ns: u64, time: Duration) -> Duration {
+        let recent = self
+            .latest
+            .iter()
+            .filter(|(end_ns, _)| Duration::from_nanos(now_ns.saturating_sub(*end_ns)) <= time);
+        // After a pause, the caller may run before the thread that watches.
+        Duration::from_nanos(recent.map(|(_, ns)| ns).sum::<u64>() + self.late_ns(now_ns))
+    }
+}
+
+fn pauses() -> MutexGuard<'static, Pauses> {
+    PAUSES.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The sum of this process's pauses that ended within the last `time`. Zero without [`watch_pauses`].
+pub(crate) fn stood_still_within(time: Duration) -> Duration {
+    pauses().within(monotonic_ns(), time)
+}
 
 /// Starts to measure pauses of this process: a thread wakes ten times a second and notes how late it was woken. If the
 /// thread can't be started, nothing is measured.
 pub fn watch_pauses() {
     let _ = QUOTA_AT_START.set(cpu_quota());
     let _ = std::thread::Builder::new().name("pauses".to_owned()).spawn(|| {
-        let mut looked_ns = monotonic_ns();
         loop {
+            pauses().look(monotonic_ns());
             std::thread::sleep(LOOK_EVERY);
-            let now_ns = monotonic_ns();
-            let late_ns = (now_ns - looked_ns).saturating_sub(LOOK_EVERY.as_nanos() as u64);
-            LONGEST_PAUSE_NS.fetch_max(late_ns, Relaxed);
-            looked_ns = now_ns;
         }
     });
 }
@@ -57,7 +99,7 @@ impl ResourceUsage {
         Self {
             cpu_seconds: cpu_seconds(),
             peak_rss_bytes: s3mq_system::peak_rss_bytes().unwrap_or(0),
-            longest_pause_seconds: LONGEST_PAUSE_NS.load(Relaxed) as f64 / 1e9,
+            longest_pause_seconds: pauses().longest_ns as f64 / 1e9,
             cpu_quota: quota.map(|quota| quota.processors),
             throttled_share: quota.map(throttled_share),
         }
@@ -130,6 +172,17 @@ impl Machine {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn recent_pauses_add_up_and_one_that_just_ended_counts() {
+        const MS: u64 = 1_000_000;
+        let mut pauses = Pauses::NONE;
+        [0, 5_100, 5_200, 20_000, 20_100, 21_200, 22_300].into_iter().for_each(|ms| pauses.look(ms * MS));
+        assert_eq!(pauses.longest_ns, 14_700 * MS);
+        let within = |now_ms, ms| pauses.within(now_ms * MS, Duration::from_millis(ms)).as_millis();
+        assert_eq!((within(22_350, 2_000), within(22_350, 3_000)), (2_000, 16_700));
+        assert_eq!(within(26_400, 1_000), 4_000);
+    }
 
     #[test]
     fn unknown_memory_is_written_as_null() {

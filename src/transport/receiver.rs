@@ -64,9 +64,14 @@ pub(crate) trait Receiver: Send {
         Vec::new()
     }
 
-    /// Ends after an `error` of [`next`](Self::next), and returns its cause.
+    /// Ends after an `error` of [`next`](Self::next) or [`has_all`](Self::has_all), and returns its cause.
     async fn fail(&mut self, error: Self::Error) -> Self::Error {
         error
+    }
+
+    /// The length of its lease, if it has [failed](Self::fail) because another consumer took that over.
+    fn lost_lease(&self) -> Option<Duration> {
+        None
     }
 
     /// Ends in order.

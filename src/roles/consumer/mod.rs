@@ -20,7 +20,9 @@ use crate::exit::Failure;
 use crate::measure::Percentiles;
 use crate::model::config::ConsumerArgs;
 use crate::model::events::{Consumed, ConsumerSummary, Ended, Event, progress_ticks};
+use crate::model::lease::LeaseLoss;
 use crate::model::units::Seconds;
+use crate::system::machine::stood_still_within;
 use crate::transport::{Delivery, Health, Received, Receiver, Seen, Topic, Until};
 use s3mq_clock::Anchor;
 
@@ -85,7 +87,9 @@ pub(crate) async fn run<T: Topic>(
 ) -> Result<ConsumerSummary, Failure> {
     let settings = Settings::of(args, anchor);
     let receiver = topic.receiver(args, anchor, stop, &mut |event| files.report(event)).await?;
-    let consumed = consume(&settings, receiver, stop, &mut files).await.map_err(Into::into)?;
+    let consumed = consume(&settings, receiver, stop, &mut files).await;
+    // A bench goes on without a consumer that lost its lease, and needs its files. The first error says more.
+    let consumed = consumed.inspect_err(|_| drop(files.end(false))).map_err(Into::into)?;
     let summary = consumed.summary.clone();
     let is_whole = !matches!(summary.ended, Ended::Interrupted | Ended::StillSending);
     files.end(is_whole).map_err(|error| T::Error::from(error).into())?;
@@ -110,7 +114,7 @@ pub(crate) async fn consume<Batch: Delivery, Error: From<io::Error> + Send>(
         let deadline = idle.deadline(receiver.health());
         tokio::select! {
             received = receiver.next() => match received {
-                Err(error) => return Err(receiver.fail(error).await),
+                Err(error) => break Err(error),
                 Ok(Received::Batch(batch)) => match tally.begin_pause(batch.head().position, sink)? {
                     Some(pause) => {
                         receiver.restart(batch, pause);
@@ -132,15 +136,15 @@ pub(crate) async fn consume<Batch: Delivery, Error: From<io::Error> + Send>(
                 }
                 Ok(Received::Skipped(stream, numbers)) => tally.ledger.skipped(&stream, numbers),
                 Ok(Received::End(end)) => tally.end(&end),
-                Ok(Received::Nothing) if matches!(idle, Idle::Asking) => break given_up,
+                Ok(Received::Nothing) if matches!(idle, Idle::Asking) => break Ok(given_up),
                 Ok(Received::Nothing) => {}
             },
-            () = stop.cancelled() => break Ended::Interrupted,
+            () = stop.cancelled() => break Ok(Ended::Interrupted),
             () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => {
                 // An outage may have put it off meanwhile.
                 if idle.deadline(receiver.health()) <= Some(Instant::now()) {
                     if !receiver.ask_for_more() {
-                        break given_up;
+                        break Ok(given_up);
                     }
                     idle = Idle::Asking;
                 }
@@ -160,13 +164,33 @@ pub(crate) async fn consume<Batch: Delivery, Error: From<io::Error> + Send>(
             idle = Idle::begin(limit, receiver.health());
         }
         let seen = Seen { messages: tally.accounted_for(), ended_streams: tally.ledger.ended(), is_tick };
-        if receiver.has_all(settings.until, seen).await? {
-            break match settings.until {
-                Until::Messages(_) => Ended::Expected,
-                Until::Producers(_) => Ended::EndOfStream,
-            };
+        match (receiver.has_all(settings.until, seen).await, settings.until) {
+            (Ok(false), _) => {}
+            (Ok(true), Until::Messages(_)) => break Ok(Ended::Expected),
+            (Ok(true), Until::Producers(_)) => break Ok(Ended::EndOfStream),
+            (Err(error), _) => break Err(error),
         }
     };
+    let error = match ended {
+        Ok(ended) => return close(receiver, tally, ended, sink).await,
+        Err(error) => receiver.fail(error).await,
+    };
+    if let Some(lease) = receiver.lost_lease() {
+        let loss = LeaseLoss::new(settings.anchor.now_us(), lease, stood_still_within);
+        tracing::warn!("this consumer {loss}");
+        let consumed = Box::new(close(receiver, tally, Ended::Interrupted, sink).await?);
+        sink.report(Event::LostLease { loss, consumed });
+    }
+    Err(error)
+}
+
+/// Closes the receiver, and sums up what it yielded.
+async fn close<Batch: Delivery, Error: From<io::Error> + Send>(
+    mut receiver: Box<dyn Receiver<Batch = Batch, Error = Error>>,
+    mut tally: Tally<'_>,
+    ended: Ended,
+    sink: &mut impl Sink<Batch = Batch>,
+) -> Result<Consumed, Error> {
     if !ended.has_all() {
         receiver.deleted_unread().await.into_iter().for_each(|lost| tally.lose(lost));
     }

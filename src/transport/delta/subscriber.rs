@@ -20,8 +20,8 @@ use crate::model::config::{SubscriptionConfig, WorkTime};
 use crate::model::events::{Ended, Event, SubscriptionSummary, progress_ticks};
 use crate::transport::{self, Closed, Health, Received, Seen, Until};
 use s3mq_queue::{
-    Delivery, Dispatcher, Lake, Messages, Receiver, Subscription, SubscriptionError, SubscriptionHandle,
-    SubscriptionType,
+    Delivery, Dispatcher, Lake, LeaseError, Messages, Receiver, Subscription, SubscriptionError,
+    SubscriptionHandle, SubscriptionType,
 };
 
 /// The resolution of tokio's timer.
@@ -34,6 +34,9 @@ pub(super) struct Subscriber {
     link: Link,
     /// `None` if it was interrupted while it opened the subscription.
     active: Option<Active>,
+    lease: Duration,
+    /// Its figures, if it has lost the lease.
+    superseded: Option<Closed>,
 }
 
 struct Active {
@@ -59,7 +62,7 @@ impl Subscriber {
         stop: &CancellationToken,
         mut report: impl FnMut(Event),
     ) -> Result<Self, SubscriptionError> {
-        let mut link = Link::begin(lake, commit_interval);
+        let (mut link, lease) = (Link::begin(lake, commit_interval), subscribed.options.lease);
         // A standby is ready before it has the lease.
         let is_standby = subscribed.options.subscription_type == SubscriptionType::Failover;
         if is_standby {
@@ -79,7 +82,7 @@ impl Subscriber {
                     {
                         subscription.close().await?;
                     }
-                    return Ok(Self { link, active: None });
+                    return Ok(Self { link, active: None, lease, superseded: None });
                 }
                 _ = tick.tick() => report(Event::progress(0, link.unanswered())),
             }
@@ -88,7 +91,7 @@ impl Subscriber {
             report(Event::Ready);
             link = Link::begin(lake, commit_interval);
         }
-        Ok(Self { link, active: Some(Active::new(subscription, subscribed)) })
+        Ok(Self { link, active: Some(Active::new(subscription, subscribed)), lease, superseded: None })
     }
 }
 
@@ -218,15 +221,25 @@ impl transport::Receiver for Subscriber {
     }
 
     async fn fail(&mut self, error: ConsumerError) -> ConsumerError {
+        let subscription = self.subscription();
         let Some(active) = self.active.take() else { return error };
         // The dispatcher's own error says more.
-        active.dispatcher.end().await.err().map_or(error, Into::into)
+        let error = active.dispatcher.end().await.err().map_or(error, Into::into);
+        if let ConsumerError::Subscription(SubscriptionError::Lease(LeaseError::Superseded { .. })) = error {
+            self.superseded =
+                Some(Closed { first_position: active.first_version, subscription, ..Closed::default() });
+        }
+        error
+    }
+
+    fn lost_lease(&self) -> Option<Duration> {
+        self.superseded.as_ref().map(|_| self.lease)
     }
 
     async fn close(self: Box<Self>, ended: Ended) -> Result<Closed, ConsumerError> {
         let closed = match self.active {
             Some(active) => active.close(ended).await?,
-            None => Closed::default(),
+            None => self.superseded.unwrap_or_default(),
         };
         Ok(Closed { discovery: Some(self.link.lake.discovery()), traffic: self.link.traffic(), ..closed })
     }
