@@ -356,7 +356,23 @@ def check_summary(run):
         check.same("max", us(row["max"]), exact.largest)
         check.close("mean", float(row["mean"]) * 1e6 if row["mean"] else None, exact.mean, rounding=0.5)
         compare_chosen(check, "latency", row, exact)
+        if "catch_up_factor" in row:
+            check_catch_up(check, run, row)
     return check
+
+
+def check_catch_up(check: Check, run: "Run", row: dict[str, str]) -> None:
+    """How many times as fast as the producers of its table the first consumer read after its pause."""
+    pause, received = run.consumer["pause"], run.consumers[0]
+    if not pause or not pause["messages"]:
+        check.same("catching up", (row["catch_up_factor"], row["catch_up_full_speed"]), ("", ""))
+        return
+    received_us = received.received_us[received.behind]
+    seconds = (int(received_us[-1]) - pause["ended_us"]) / 1e6
+    sent = sum(each["achieved_rate"] or 0 for each in run.result["producers"] if each["table"] == run.tables[0])
+    check.close("catch_up_factor", float(row["catch_up_factor"]), len(received_us) / seconds / sent, rounding=0.0005)
+    is_full_speed = seconds >= max(5, 10 * pause["usual_latency_us"] / 1e6)
+    check.same("catch_up_full_speed", row["catch_up_full_speed"], str(is_full_speed).lower())
 
 
 def check_consumer_csv(run, received):

@@ -5,9 +5,10 @@ use std::time::Duration;
 use crate::measure::Integrity;
 use crate::model::cost::{Cost, Prices, Usage};
 use crate::model::events::{
-    CheckpointCounts, ConsumerSummary, Ended, ProducerSummary, Requests, StoreStalls,
+    CheckpointCounts, Consumed, ConsumerSummary, Ended, PauseSummary, Produced, ProducerEpoch,
+    ProducerSummary, Requests, StoreStalls,
 };
-use crate::model::result::{Outcome, RssGrowth, StepReport, TransportKind, Verdict};
+use crate::model::result::{Outcome, Process, RssGrowth, StepReport, TransportKind, Verdict};
 use crate::system::machine::ResourceUsage;
 
 pub(crate) fn nothing_measured() -> StepReport {
@@ -102,4 +103,31 @@ pub(crate) fn nothing_measured() -> StepReport {
         producers: Vec::new(),
         consumers: Vec::new(),
     }
+}
+
+/// A sustained rate on two tables of 1,000 and 3,000 messages a second. After its pause, the consumer of the first received
+/// `messages` in `seconds`.
+pub(crate) fn paused(messages: u64, seconds: f64, usual_latency_ms: u64) -> StepReport {
+    let mut step = nothing_measured();
+    step.verdict.outcome = Outcome::Sustained;
+    step.consumer.pause = Some(PauseSummary {
+        ended_us: 0,
+        seconds: 12.0,
+        behind_messages: 12_000,
+        behind_seconds: 12.0,
+        usual_latency_us: usual_latency_ms * 1_000,
+        messages,
+        messages_per_second: (messages > 0).then_some(messages as f64 / seconds),
+        caught_up_seconds: Some(seconds),
+        peak_rss_bytes: 0,
+    });
+    let account = Consumed { summary: step.consumer.clone(), sample: None };
+    step.consumers.push(Process { name: String::new(), number: 1, table: 1, account });
+    for (table, rate) in [(1, 1e3), (2, 3e3)] {
+        let summary = ProducerSummary { achieved_rate: Some(rate), ..step.producer.clone() };
+        let account =
+            Produced { by: ProducerEpoch { producer: 0, epoch: Default::default() }, summary, times: None };
+        step.producers.push(Process { name: String::new(), number: table, table, account });
+    }
+    step
 }

@@ -5,6 +5,7 @@
 mod answer;
 mod assertion;
 mod blame;
+mod catch_up;
 mod compare;
 pub(crate) mod cost;
 mod figure;
@@ -33,6 +34,7 @@ use crate::model::units::Rate;
 pub(crate) use answer::{Answer, cheapest, dominating};
 pub(crate) use assertion::{Assertion, failed, in_words, parse_objective, unmet};
 pub(crate) use blame::has_enough_to_advise;
+pub(crate) use catch_up::{CatchUp, times};
 pub(crate) use compare::{Comparison, Limit, RunSet};
 pub(crate) use figure::dollars;
 pub(crate) use footprint::{Footprint, Stored};

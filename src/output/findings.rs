@@ -4,7 +4,9 @@ use super::cost_table::{cost_table, footprint_table};
 use super::process_table::process_table;
 use super::table::{Row, UNKNOWN, aligned, kafka_settings, latency_ms, log_age_table, notes, table};
 use crate::analysis::cost::Traffic;
-use crate::analysis::{Answer, Comparison, Kind, Question, Study, Sweep, dominating, interval_name, unmet};
+use crate::analysis::{
+    Answer, CatchUp, Comparison, Kind, Question, Study, Sweep, dominating, interval_name, unmet,
+};
 use crate::model::result::{RunInfo, StepReport};
 
 /// The answer and the tables of a sweep; `None` if no rate was finished.
@@ -112,6 +114,7 @@ pub(crate) fn of_comparison(comparison: &Comparison) -> String {
 pub(super) fn rate_rows(sweeps: &[Sweep]) -> Vec<Row> {
     let has_objective = sweeps.iter().any(|sweep| !sweep.question.objective.is_empty());
     let has_fleet = sweeps.iter().flat_map(Sweep::steps).any(|step| step.fleet.is_some());
+    let has_pause = sweeps.iter().flat_map(Sweep::steps).any(|step| step.consumer.pause.is_some());
     let row = |sweep: &Sweep, step: &StepReport| {
         let ms = |percentile| latency_ms(step.consumer.latency.as_ref(), percentile);
         let mut row = Vec::from_iter((sweeps.len() > 1).then(|| ("sweep", sweep.name.clone())));
@@ -125,6 +128,8 @@ pub(super) fn rate_rows(sweeps: &[Sweep]) -> Vec<Row> {
         ]);
         let margin = step.uncertainty_seconds().map(|seconds| format!("{:.1}", seconds * 1e3));
         row.extend(has_fleet.then(|| ("± ms", margin.unwrap_or_default())));
+        let catch_up = CatchUp::of(step).map(|catch_up| catch_up.to_string());
+        row.extend(has_pause.then(|| ("catching up", catch_up.unwrap_or_default())));
         let requests = step.has_store().then(|| format!("{:.1}", Traffic::of(step).load().requests()));
         row.extend([
             ("$ a month", step.usd_per_month().map_or(UNKNOWN.to_owned(), |usd| format!("{usd:.2}"))),

@@ -3,6 +3,7 @@
 
 use serde_json::{Map, Value};
 
+use crate::analysis::CatchUp;
 use crate::model::config::{CommitInterval, value_name};
 use crate::model::events::Purpose;
 
@@ -76,6 +77,8 @@ fn columns(info: &RunInfo, step: &StepReport) -> Vec<(String, Cell)> {
     let memory = |name: &str, bytes: u64| number(name, (bytes > 0).then_some(bytes as f64), 0);
     let longest_stall = producer.store_stalls.longest_seconds.max(consumer.store_stalls.longest_seconds);
     let lists = producer.requests.attempts(Purpose::List) + consumer.requests.attempts(Purpose::List);
+
+    let catch_up = CatchUp::of(step);
 
     let mut columns = vec![
         (String::from("rate"), Cell::Number(step.rate.to_string())),
@@ -162,6 +165,11 @@ fn columns(info: &RunInfo, step: &StepReport) -> Vec<(String, Cell)> {
         text("transport", &step.transport.to_string()),
         seconds("clock_uncertainty", step.uncertainty_seconds()),
         count("lost_leases", step.lost_leases.len() as u64),
+        number("catch_up_factor", catch_up.map(|catch_up| catch_up.factor), 3),
+        match catch_up {
+            Some(catch_up) => flag("catch_up_full_speed", catch_up.is_full_speed),
+            None => number("catch_up_full_speed", None, 0),
+        },
     ]);
     columns
 }

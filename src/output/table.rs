@@ -208,7 +208,8 @@ fn aligned_within(rows: Vec<Row>, dispensable: &[&str], max_width: usize) -> Str
     let Some(first) = rows.first() else { return String::new() };
     let mut columns: Vec<_> = (0..first.len())
         .map(|column| {
-            let widths = rows.iter().map(|row| row[column].0.len().max(row[column].1.len()));
+            let widths =
+                rows.iter().map(|row| row[column].0.chars().count().max(row[column].1.chars().count()));
             (column, widths.max().unwrap_or(0))
         })
         .collect();

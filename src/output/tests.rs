@@ -61,6 +61,8 @@ fn what_was_not_measured_is_empty_null_or_a_dash() {
             "round_trips",
             "clock_uncertainty",
             "pause_caught_up",
+            "catch_up_factor",
+            "catch_up_full_speed",
             "pause_messages_per_second",
             "producer_rss_growth",
             "consumer_rss_growth",

@@ -8,6 +8,7 @@ mod tune;
 
 use std::fmt;
 
+use super::CatchUp;
 use super::figure::{dollars, latency};
 use super::footprint::{Footprint, Stored};
 use super::question::Question;
@@ -68,6 +69,19 @@ impl KeyFigure {
         Some(Self::new("p99 latency", p99 + &margin, format!("{}median {p50}", floor.unwrap_or_default())))
     }
 
+    /// How many times as fast as the producers a consumer read after its pause; `None` without one.
+    fn catch_up(step: &StepReport) -> Option<Self> {
+        let (catch_up, pause) = (CatchUp::of(step)?, step.consumer.pause?);
+        let note = match catch_up.is_full_speed {
+            true => format!("the producers' rate, after a pause of {:.0} s", pause.seconds),
+            false => format!(
+                "the producers' rate; a pause of {:.0} s is too short to reach full speed",
+                pause.seconds
+            ),
+        };
+        Some(Self::new("catching up", catch_up.to_string(), note))
+    }
+
     fn cost(step: &StepReport, question: &Question) -> Self {
         if !step.has_store() {
             let (value, how) =
@@ -88,6 +102,7 @@ impl KeyFigure {
     /// The figures of a rate. One that isn't sustained has no steady state, and so no footprint or cost.
     fn all(step: &StepReport, question: &Question) -> Vec<Self> {
         let mut figures = Vec::from_iter(Self::latency(step, question));
+        figures.extend(Self::catch_up(step));
         if step.verdict.outcome != Outcome::Sustained {
             let note = format!("of {}; {} lost", grouped(step.to_receive()), grouped(step.consumer.lost()));
             figures.push(Self::new("messages received", grouped(step.consumer.received), note));

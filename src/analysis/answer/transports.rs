@@ -45,6 +45,7 @@ impl Side<'_> {
         let highest = highest.map_or("none".to_owned(), |rate| format!("{}/s", rate.grouped()));
         let figures = [
             self.at(rate).and_then(|step| KeyFigure::latency(step, self.question)),
+            self.at(rate).and_then(KeyFigure::catch_up),
             Some(KeyFigure::new("highest sustained rate", highest, note)),
             self.at(rate).filter(|step| is_sustained(step)).map(|step| KeyFigure::cost(step, self.question)),
         ];
@@ -140,7 +141,7 @@ fn compared(s3: &Side, kafka: &Side) -> Option<Answer> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::analysis::fixtures::nothing_measured;
+    use crate::analysis::fixtures::{nothing_measured, paused};
     use crate::model::result::TransportKind;
 
     #[test]
@@ -172,6 +173,24 @@ mod tests {
             let [s3, kafka] =
                 steps.each_ref().map(|steps| Side { name: "", steps: steps.iter().collect(), question });
             assert_eq!(compared(&s3, &kafka).unwrap().headline, headline);
+        }
+    }
+
+    #[test]
+    fn catching_up_stands_beside_that_of_kafka() {
+        let steps = [
+            paused(20_000, 8.0, 200),
+            StepReport { transport: TransportKind::Kafka, ..paused(20_000, 0.5, 5) },
+        ];
+        let question = &Question::default();
+        let [s3, kafka] =
+            [("S3", 0), ("Kafka", 1)].map(|(name, side)| Side { name, steps: vec![&steps[side]], question });
+        let text = compared(&s3, &kafka).unwrap().to_string();
+        for figure in [
+            "S3: catching up: 2.5× (the producers' rate, after a pause of 12 s)",
+            "Kafka: catching up: at least 40× (the producers' rate; a pause of 12 s is too short to reach full speed)",
+        ] {
+            assert!(text.contains(figure), "{text}");
         }
     }
 }

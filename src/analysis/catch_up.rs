@@ -1,0 +1,68 @@
+//! How fast a consumer works off a backlog, as its pause shows.
+
+use std::fmt;
+
+use crate::model::result::StepReport;
+
+/// Opening the table or topic, gaining speed and waiting for the last batch take about as long whatever the backlog. They
+/// weigh little if the consumer was behind for this long, and for this many of its usual latencies.
+const MIN_SECONDS: f64 = 5.0;
+const MIN_LATENCIES: f64 = 10.0;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct CatchUp {
+    /// The consumer's messages a second after its pause, over those of its table's producers.
+    pub(crate) factor: f64,
+    /// If not, the pause was too short, and the factor is a lower bound.
+    pub(crate) is_full_speed: bool,
+}
+
+impl CatchUp {
+    /// `None` if no consumer paused, or it received nothing afterwards.
+    pub(crate) fn of(step: &StepReport) -> Option<Self> {
+        let (table, pause) =
+            step.consumers.iter().find_map(|one| Some((one.table, one.account.summary.pause?)))?;
+        let producers = step.producers.iter().filter(|producer| producer.table == table);
+        let sent: f64 = producers.filter_map(|producer| producer.account.summary.achieved_rate).sum();
+        let received = pause.messages_per_second?;
+        let min_seconds = MIN_SECONDS.max(MIN_LATENCIES * pause.usual_latency_us as f64 / 1e6);
+        let is_full_speed = pause.messages as f64 / received >= min_seconds;
+        Some(Self { factor: received / sent, is_full_speed }).filter(|catch_up| catch_up.factor.is_finite())
+    }
+}
+
+/// `2.5×`, `at least 40×`.
+impl fmt::Display for CatchUp {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let bound = if self.is_full_speed { "" } else { "at least " };
+        write!(f, "{bound}{}", times(self.factor))
+    }
+}
+
+/// A factor as text, rounded down, so that a consumer that falls behind never shows as `1.0×`.
+pub(crate) fn times(factor: f64) -> String {
+    if factor < 10.0 {
+        format!("{:.1}×", (factor * 10.0).floor() / 10.0)
+    } else {
+        format!("{}×", factor.floor())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::analysis::fixtures::paused;
+
+    #[test]
+    fn the_speed_is_held_against_the_producers_of_the_same_table() {
+        for (messages, seconds, usual_latency_ms, text) in [
+            (20_000, 8.0, 200, "2.5×"),
+            (7_990, 8.0, 200, "0.9×"),
+            (20_000, 8.0, 1_000, "at least 2.5×"),
+            (20_000, 0.5, 5, "at least 40×"),
+        ] {
+            assert_eq!(CatchUp::of(&paused(messages, seconds, usual_latency_ms)).unwrap().to_string(), text);
+        }
+        assert_eq!(CatchUp::of(&paused(0, 1.0, 5)), None);
+    }
+}
