@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::cost::Traffic;
+use super::cost::{MONTH_SECONDS, Traffic};
 use super::{Assertion, Stored};
 use crate::model::config::{CommitInterval, OutputArgs};
-use crate::model::cost::Load;
+use crate::model::cost::{Load, Prices};
 use crate::model::result::RunInfo;
 use crate::model::units::{Rate, Seconds};
 use crate::model::workload::{Arrival, MAX_BATCH_BYTES, Payload, Records};
@@ -50,6 +50,39 @@ pub(crate) struct RatePlan {
     pub(crate) usd_per_month: [f64; 2],
     pub(crate) per_second: [Load; 2],
     pub(crate) stored: Stored,
+    pub(crate) replay: Replay,
+}
+
+/// What it takes a consumer on each table to read all that the retention keeps or, without one, a month's messages.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+pub(crate) struct Replay {
+    /// One for each log entry and data file.
+    pub(crate) gets: u64,
+    pub(crate) bytes: u64,
+    pub(crate) seconds: f64,
+    /// How many times as fast as the producers that is.
+    pub(crate) factor: f64,
+    pub(crate) usd: f64,
+}
+
+impl Replay {
+    /// What a consumer is assumed to reach while it reads ahead. docs/cost.md has the reasons.
+    pub(crate) const GETS_PER_SECOND: f64 = 2_000.0;
+    pub(crate) const BYTES_PER_SECOND: f64 = 100e6;
+
+    /// From the objects that the producers of all `tables` write in a second.
+    fn of(written: Stored, kept_seconds: f64, tables: f64, prices: &Prices) -> Self {
+        let (gets, bytes) = (written.objects * kept_seconds, written.bytes * kept_seconds);
+        let seconds = (gets / Self::GETS_PER_SECOND).max(bytes / Self::BYTES_PER_SECOND) / tables;
+        let usd = prices.usd_per_second(Load { gets, bytes_received: bytes, ..Load::default() });
+        Self {
+            gets: gets.round() as u64,
+            bytes: bytes.round() as u64,
+            seconds,
+            factor: kept_seconds / seconds,
+            usd,
+        }
+    }
 }
 
 /// The time that a rate takes in addition to streaming, in seconds: starting the roles, emptying the tables.
@@ -99,11 +132,12 @@ impl Plan {
         let of_rate = |&rate: &Rate| {
             let plan = |length| RatePlan::of(info, records, rate, length, commit_seconds, idle_pause);
             // In a day, a last interval that is cut short has no weight.
-            let RatePlan { usd_per_month, per_second, stored, .. } = plan(Seconds::whole(86_400))?;
+            let RatePlan { usd_per_month, per_second, stored, replay, .. } = plan(Seconds::whole(86_400))?;
             Ok::<_, String>(RatePlan {
                 usd_per_month,
                 per_second,
                 stored,
+                replay,
                 ..plan(info.run.seconds_to_stream)?
             })
         };
@@ -254,6 +288,12 @@ impl RatePlan {
                 a_second(files, file_bytes),
                 a_second(commits, commits * ENTRY_BYTES),
                 retention.map(Seconds::as_f64),
+            ),
+            replay: Replay::of(
+                a_second(files + commits, file_bytes + commits * ENTRY_BYTES),
+                retention.map_or(MONTH_SECONDS, Seconds::as_f64),
+                tables,
+                &info.prices,
             ),
         })
     }

@@ -3,11 +3,11 @@
 use std::fmt;
 use std::time::Duration;
 
-use indicatif::HumanDuration;
+use indicatif::{HumanBytes, HumanDuration};
 
-use super::aligned;
-use crate::analysis::Stored;
-use crate::analysis::plan::{Plan, RatePlan};
+use super::table::{Row, aligned};
+use crate::analysis::plan::{Plan, RatePlan, Replay};
+use crate::analysis::{Stored, times};
 use crate::model::cost::Load;
 use crate::model::units::grouped;
 
@@ -51,6 +51,15 @@ impl fmt::Display for Plan {
         if let Some(usd) = self.broker_usd {
             writeln!(f, "the broker: {usd:.2} $/month")?;
         }
+        let all = if self.retention_seconds.is_some() { "the retention" } else { "a month" };
+        writeln!(f, "\nreplaying {all}, with one consumer a table:")?;
+        f.write_str(&aligned(self.rates.iter().map(replay), &[]))?;
+        writeln!(
+            f,
+            "assumed: {} GETs and {} MB a second for each consumer, and no compaction; --consumer-pause measures it\n",
+            grouped(Replay::GETS_PER_SECOND as u64),
+            Replay::BYTES_PER_SECOND / 1e6
+        )?;
         let commit_ms = self.commit_seconds * 1e3;
         writeln!(
             f,
@@ -61,7 +70,7 @@ impl fmt::Display for Plan {
     }
 }
 
-fn in_production(plan: &RatePlan) -> Vec<(&'static str, String)> {
+fn in_production(plan: &RatePlan) -> Row {
     let range = |of: fn(Load) -> f64| plan.per_second.map(|load| format!("{:.1}", of(load))).join("-");
     vec![
         ("rate/s", plan.rate.to_string()),
@@ -70,5 +79,22 @@ fn in_production(plan: &RatePlan) -> Vec<(&'static str, String)> {
         ("LIST/s", range(|load| load.lists)),
         ("stored", plan.stored.size()),
         ("objects", plan.stored.count()),
+    ]
+}
+
+fn replay(plan: &RatePlan) -> Row {
+    let Replay { gets, bytes, seconds, factor, usd } = plan.replay;
+    let time = match seconds {
+        ..100.0 => format!("{seconds:.1} s"),
+        ..6_000.0 => format!("{:.1} min", seconds / 60.0),
+        _ => format!("{:.1} h", seconds / 3_600.0),
+    };
+    vec![
+        ("rate/s", plan.rate.to_string()),
+        ("GETs", grouped(gets)),
+        ("read", HumanBytes(bytes).to_string()),
+        ("time", time),
+        ("of the producers' rate", times(factor)),
+        ("$", format!("{usd:.2}")),
     ]
 }

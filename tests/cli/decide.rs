@@ -193,3 +193,30 @@ fn decisions_follow_from_their_files() {
         tune.exits(0).stdout.split_whitespace().skip_while(|word| *word != "--autocommit-duration-ms").nth(1);
     recompute(&tune, &format!("tune tune-results {} 60000", best.unwrap()));
 }
+
+#[test]
+fn a_plan_has_the_time_and_the_cost_of_a_replay() {
+    let replay = |options: &str| {
+        let plan = s3mq(&format!("plan --json --retention 7d --commit-interval 500ms {options}")).run();
+        let replay = json_lines(plan.exits(0)).remove(0)["replay"].take();
+        ["gets", "bytes", "seconds", "usd"].map(|name| replay[name].as_f64().unwrap())
+    };
+    let is_near = |a: f64, b: f64| (a / b - 1.0).abs() < 1e-6;
+    // A week has 1,209,600 commits, each with an entry and a data file. A million GETs cost $0.40.
+    let [gets, _, seconds, usd] = replay("--rate 100");
+    assert!(
+        gets == 2_419_200.0 && is_near(seconds, gets / 2e3) && is_near(usd, 0.96768),
+        "{gets} {seconds} {usd}"
+    );
+    let [gets, _, of_two, _] = replay("--rate 100 --producers 2 --tables 2");
+    assert!(gets == 4_838_400.0 && is_near(of_two, seconds), "{gets} {of_two}");
+    let [_, bytes, seconds, _] = replay("--rate 1000 --message-size 1000");
+    assert!((604.8e9..650e9).contains(&bytes) && is_near(seconds, bytes / 100e6), "{bytes} {seconds}");
+
+    let plan = s3mq("plan --rate 100 --retention 7d --commit-interval 500ms").run();
+    for words in
+        ["replaying the retention", "2,419,200", "20.2 min", "assumed: 2,000 GETs and 100 MB a second"]
+    {
+        plan.exits(0).check(plan.stdout.contains(words), words);
+    }
+}
