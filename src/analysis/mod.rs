@@ -13,6 +13,7 @@ mod figure;
 pub(crate) mod fixtures;
 mod footprint;
 pub(crate) mod plan;
+mod production;
 mod question;
 mod search;
 mod settings;

@@ -1,6 +1,7 @@
 //! What a run was meant to find out, and on which kind of store.
 
 use super::assertion::{Assertion, unmet};
+use super::production::in_production;
 use crate::model::config::CommitInterval;
 use crate::model::kafka::KafkaInfo;
 use crate::model::result::{RunInfo, StepReport};
@@ -27,6 +28,8 @@ pub(crate) struct Question {
     pub(super) interval_ms: Option<u64>,
     /// Whether messages come in bursts, instead of being spread over a commit interval.
     pub(super) has_bursts: bool,
+    /// The sentences that say how to get these figures in production; none for Kafka.
+    pub(super) production: Vec<String>,
 }
 
 impl Question {
@@ -44,12 +47,18 @@ impl Question {
                 CommitInterval::Auto => None,
             },
             has_bursts: info.run.arrival.arrival == Arrival::Burst,
+            production: if info.kafka.is_none() { in_production(info) } else { Vec::new() },
         }
     }
 
     /// Whether a rate is sustained and meets the objective.
     pub(crate) fn is_met(&self, step: &StepReport) -> bool {
         unmet(&self.objective, step).is_none()
+    }
+
+    /// How to get the figures of a rate in production; nothing if it doesn't meet the objective.
+    pub(super) fn production(&self, step: &StepReport) -> Vec<String> {
+        if self.is_met(step) { self.production.clone() } else { Vec::new() }
     }
 
     pub(crate) fn commit_interval(&self) -> CommitInterval {

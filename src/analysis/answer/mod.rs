@@ -28,6 +28,8 @@ pub(crate) struct Answer {
     pub(crate) figures: Vec<KeyFigure>,
     /// Reasons and advice, a sentence each.
     pub(crate) remarks: Vec<String>,
+    /// The options that give its figures in production, if they are worth having.
+    pub(crate) production: Vec<String>,
     /// Why the figures are not those of a real store in good health.
     pub(crate) caveat: Option<&'static str>,
 }
@@ -147,6 +149,7 @@ impl Answer {
             rate: step.rate,
             figures: KeyFigure::all(step, question),
             remarks: machine.into_iter().chain(broker).chain(durability).collect(),
+            production: question.production(step),
             caveat: question.caveat(),
         }
     }
@@ -163,9 +166,9 @@ impl Answer {
         })
     }
 
-    /// The remarks and the caveat.
+    /// The remarks, the options for production and the caveat.
     pub(crate) fn sentences(&self) -> impl Iterator<Item = &str> {
-        self.remarks.iter().map(String::as_str).chain(self.caveat)
+        self.remarks.iter().chain(&self.production).map(String::as_str).chain(self.caveat)
     }
 }
 

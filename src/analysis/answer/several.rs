@@ -58,6 +58,7 @@ impl Answer {
             rate,
             figures: figures.collect(),
             remarks: comparison.notes.iter().map(|note| format!("Note: {note}.")).collect(),
+            production: Vec::new(),
             caveat: runs.iter().find_map(|run| run.question.caveat()),
         })
     }
@@ -94,6 +95,7 @@ impl Answer {
             rate: rate.unwrap_or(answers.first()?.rate),
             figures: [latencies, costs].concat(),
             remarks,
+            production: Vec::new(),
             caveat,
         })
     }

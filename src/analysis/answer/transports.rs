@@ -135,7 +135,8 @@ fn compared(s3: &Side, kafka: &Side) -> Option<Answer> {
         remarks.push("Give an objective, such as --slo 'p99<1s', to learn whether S3 is enough.".to_owned());
     }
     let figures = s3.figures(rate).chain(kafka.figures(rate)).collect();
-    Some(Answer { headline, is_good, rate, figures, remarks, caveat: s3.question.caveat() })
+    let production = s3.question.production(s3.at(rate)?);
+    Some(Answer { headline, is_good, rate, figures, remarks, production, caveat: s3.question.caveat() })
 }
 
 #[cfg(test)]

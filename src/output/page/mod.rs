@@ -104,6 +104,7 @@ fn opening(study: &Study, answer: &Answer) -> Markup {
                 dd { (figure.note) }
             }
         } }
+        @for options in &answer.production { p.about { (options) } }
     }
 }
 
