@@ -6,7 +6,6 @@ use indicatif::HumanDuration;
 use tokio::time::Instant;
 
 use crate::analysis::timeline::TimelineRow;
-use crate::model::events::SubscriptionSummary;
 use crate::model::result::{FaultCount, StepReport, TransportKind};
 use crate::model::units::{Rate, grouped};
 use crate::output::console::{Progress, say, say_faults};
@@ -119,10 +118,6 @@ impl Console {
                 |transport| format!("{transport}: {}", step.verdict),
             ),
         ]));
-        if let Some(diagnosis) = step.consumer.subscription.as_ref().and_then(SubscriptionSummary::diagnosis)
-        {
-            say(&format!("rate {}: {diagnosis}", step.rate));
-        }
         say_faults(&format!("rate {}: ", step.rate), &step.faults);
     }
 

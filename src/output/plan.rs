@@ -13,8 +13,8 @@ use crate::model::units::grouped;
 
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let range = |[low, high]: [u64; 2]| format!("{}-{}", grouped(low), grouped(high));
-        let usd = |[low, high]: [f64; 2]| format!("{low:.2}-{high:.2}");
+        let range = |[low, high]: [u64; 2]| span([low, high].map(grouped), "-");
+        let usd = |ends: [f64; 2]| span(ends.map(|usd| format!("{usd:.2}")), "-");
         let rows = self.rates.iter().map(|rate| {
             vec![
                 ("rate/s", rate.rate.to_string()),
@@ -35,10 +35,9 @@ impl fmt::Display for Plan {
         let most = if self.keeps_data { bytes.sum() } else { bytes.max().unwrap_or(0) };
         writeln!(
             f,
-            "the bench: {}, ${:.2} to ${:.2} for requests at the prices of {}, without checkpoints and retention",
+            "the bench: {}, {} for requests at the prices of {}, without checkpoints and retention",
             HumanDuration(Duration::from_secs_f64(seconds)),
-            sum(0),
-            sum(1),
+            span([0, 1].map(|end| format!("${:.2}", sum(end))), " to "),
             self.prices
         )?;
         if self.preload_puts > 0 {
@@ -70,8 +69,13 @@ impl fmt::Display for Plan {
     }
 }
 
+/// A range, or its one value if both ends read the same.
+fn span([low, high]: [String; 2], between: &str) -> String {
+    if low == high { low } else { format!("{low}{between}{high}") }
+}
+
 fn in_production(plan: &RatePlan) -> Row {
-    let range = |of: fn(Load) -> f64| plan.per_second.map(|load| format!("{:.1}", of(load))).join("-");
+    let range = |of: fn(Load) -> f64| span(plan.per_second.map(|load| format!("{:.1}", of(load))), "-");
     vec![
         ("rate/s", plan.rate.to_string()),
         ("PUT/s", format!("{:.1}", plan.per_second[0].puts)),

@@ -5,8 +5,7 @@ use terminal_size::{Width, terminal_size_of};
 use crate::analysis::has_enough_to_advise;
 use crate::measure::{LatencySummary, Stage, StageSummary};
 use crate::model::config::CommitInterval;
-use crate::model::events::CheckpointOutcome;
-use crate::model::events::Purpose;
+use crate::model::events::{CheckpointOutcome, Purpose, SubscriptionSummary};
 use crate::model::units::grouped;
 use s3mq_queue::storage::advice_on_slow_gets;
 
@@ -379,6 +378,7 @@ pub(super) fn notes(step: &StepReport) -> Vec<String> {
     count(consumer.integrity.beyond_end(), "messages came beyond their stream's end");
     count(consumer.unreadable, "messages had no readable stamp");
     count(consumer.negative_latencies, "messages seem to have come before they were due (clock)");
+    notes.extend(consumer.subscription.as_ref().and_then(SubscriptionSummary::diagnosis));
     notes.extend(throttling(step));
     notes.extend(stalls(step));
     let p50_us = |stage| consumer.stages.iter().find(|row| row.stage == stage).map(|row| row.p50_us);

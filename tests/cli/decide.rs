@@ -220,3 +220,12 @@ fn a_plan_has_the_time_and_the_cost_of_a_replay() {
         plan.exits(0).check(plan.stdout.contains(words), words);
     }
 }
+
+#[test]
+fn a_range_whose_ends_read_the_same_is_one_figure() {
+    let plan = s3mq("plan --rate 100 --prices own-machines=4x0.35").run();
+    plan.exits(0).check(
+        plan.stdout.contains(" 1022.00\n") && plan.stdout.contains(", $0.00 for requests"),
+        "the costs",
+    );
+}

@@ -181,6 +181,7 @@ fn released_results_are_reported_compared_and_merged() {
     let report = with_results("report 4b0107a 47941dd 1f31d85").run();
     report.exits(0).check(report.stdout.matches("100 messages/s are sustained").count() == 3, "the answers");
     let page = report.read("report.html");
+    report.check(page.contains("<summary>100 messages/s: sustained</summary>"), "one verdict for all");
     report.check(page.contains("begun unknown"), "when the first began");
     report.check(
         page.matches("<td>unknown</td>").count() == 2,

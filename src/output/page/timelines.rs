@@ -27,11 +27,18 @@ pub(super) fn timelines(sweeps: &[Sweep]) -> Result<Vec<Markup>, String> {
             }
         }
         let (latency, backlog) = over_time(sweeps, &timelines, places);
-        let verdicts: Vec<_> =
-            timelines.iter().map(|(_, found, _)| found.result.verdict.to_string()).collect();
+        let verdicts = Vec::from_iter(timelines.iter().map(|(_, found, _)| found.result.verdict.to_string()));
+        let named = timelines
+            .iter()
+            .zip(&verdicts)
+            .map(|((index, ..), verdict)| format!("{verdict} ({})", sweeps[*index].name));
+        let verdicts = match verdicts.windows(2).all(|two| two[0] == two[1]) {
+            true => verdicts.first().cloned().unwrap_or_default(),
+            false => Vec::from_iter(named).join(", "),
+        };
         Ok(html! {
             details open[is_open] {
-                summary { (rate) " messages/s: " (verdicts.join(", ")) }
+                summary { (rate) " messages/s: " (verdicts) }
                 div.charts { (latency.draw()) (backlog.draw()) }
             }
         })
