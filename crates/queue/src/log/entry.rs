@@ -83,6 +83,8 @@ pub(crate) struct Entry {
     /// The table that its writer had opened.
     pub table_id: Option<String>,
     pub commit_sent_us: Option<i64>,
+    /// When it was committed, in Unix milliseconds of its writer's clock.
+    pub committed_ms: Option<i64>,
     pub end: Option<EndOfStream>,
     /// Data files with new rows. Files with `dataChange=false` (OPTIMIZE) are left out.
     pub adds: Vec<Add>,
@@ -179,6 +181,9 @@ pub(crate) fn yes() -> bool {
 struct CommitInfoLine {
     /// Unix milliseconds in our commits. Other writers may put anything here.
     timestamp: Option<Value>,
+    /// Takes the place of `timestamp` in tables with that feature.
+    #[serde(rename = "inCommitTimestamp")]
+    in_commit_timestamp: Option<Value>,
     #[serde(rename = "s3mq.commitId")]
     commit_id: Option<Uuid>,
     #[serde(rename = "s3mq.tableId")]
@@ -223,7 +228,9 @@ impl Entry {
                 entry.commit_id = entry.commit_id.or(info.commit_id);
                 entry.table_id = entry.table_id.or(info.table_id);
                 entry.commit_sent_us = entry.commit_sent_us.or(info.commit_sent_us);
-                let committed_us = info.timestamp.and_then(|ms| ms.as_i64()?.checked_mul(1_000));
+                let committed_ms = info.in_commit_timestamp.or(info.timestamp).and_then(|ms| ms.as_i64());
+                entry.committed_ms = entry.committed_ms.or(committed_ms);
+                let committed_us = committed_ms.and_then(|ms| ms.checked_mul(1_000));
                 entry.end = entry.end.or(info.end.map(|end| EndOfStream { committed_us, ..end }));
                 (stamps, expired) = (info.stamps, info.expired);
             }

@@ -1,5 +1,6 @@
 //! delta-rs's kernel, on threads that may block.
 
+use std::num::NonZero;
 use std::sync::Arc;
 
 use delta_kernel::{DeltaResult, Error};
@@ -18,7 +19,10 @@ pub(crate) struct OnThisThread(Handle);
 /// The engine with which the kernel reads and writes a table's log. Call this within a runtime, on a thread that may block.
 pub(crate) fn engine(lake: &Lake) -> DefaultEngine<OnThisThread> {
     let executor = Arc::new(OnThisThread(Handle::current()));
-    DefaultEngineBuilder::new(lake.log().root_object_store(None)).with_task_executor(executor).build()
+    // Each of these GETs takes a connection. The kernel waits for them in order, so about half are in flight.
+    let at_once = NonZero::new(2 * lake.store().max_window()).unwrap_or(NonZero::<usize>::MIN);
+    let builder = DefaultEngineBuilder::new(lake.log().root_object_store(None));
+    builder.with_buffer_size(at_once).with_task_executor(executor).build()
 }
 
 impl TaskExecutor for OnThisThread {

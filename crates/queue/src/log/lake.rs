@@ -14,10 +14,13 @@ use object_store::prefix::PrefixStore;
 use object_store::{ObjectStore, ObjectStoreExt};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 use url::Url;
 use uuid::Uuid;
 
+use super::entries::ReadEntry;
 use super::entry::split_uri;
+use super::kept_entries::KeptEntries;
 use crate::error::{QueueError, shortened};
 use crate::storage::{
     Created, Hedge, Prefix, RequestFailed, StorageError, Store, advice, counting_attempts, one_line,
@@ -37,6 +40,7 @@ pub struct Lake {
     /// `None` unless it is [bound](Lake::bound).
     identity: Option<Arc<OnceLock<Identity>>>,
     reads_keys: bool,
+    kept: Option<Arc<KeptEntries>>,
 }
 
 /// The table that a [`Lake`] is bound to.
@@ -89,11 +93,18 @@ impl Lake {
     }
 
     fn at(location: &Url, store: Store, prefix: Prefix) -> Self {
-        let root: Arc<dyn ObjectStore> = store.objects().clone();
-        let prefixed = Arc::new(PrefixStore::new(root.clone(), prefix.path().clone()));
-        // delta-rs's factory for `s3://` URLs builds the same log store, but parses every `AWS_*` variable first.
-        let log = default_logstore(prefixed, root, location, &StorageConfig::default());
-        Self { store, prefix, log, discovery: Arc::default(), identity: None, reads_keys: false }
+        let log = log_store(store.objects().clone(), location, &prefix);
+        Self { store, prefix, log, discovery: Arc::default(), identity: None, reads_keys: false, kept: None }
+    }
+
+    /// The same table, for reading what it is like now: entries that the kernel has read aren't fetched again.
+    pub(crate) fn keeping_entries(&self) -> Self {
+        let kept = Arc::new(KeptEntries::of(self.store.objects().clone()));
+        Self {
+            log: log_store(kept.clone(), self.log.root_url(), &self.prefix),
+            kept: Some(kept),
+            ..self.clone()
+        }
     }
 
     /// The same table, with all objects of this name treated as missing.
@@ -210,10 +221,33 @@ impl Lake {
             let log = self.log.clone();
             async move { log.read_commit_entry(version).await }
         };
-        self.store.hedged(Hedge::Get, 0, get).await.map_err(|error| {
-            let entry = format!("{}/_delta_log/{}", self.describe(), entry_name(version));
-            self.failed(format!("GET of version {version}, {entry}"), &error)
-        })
+        self.store.hedged(Hedge::Get, 0, get).await.map_err(|error| self.failed_entry(version, &error))
+    }
+
+    /// GETs one of many entries.
+    pub(crate) async fn read_backlog_entry(&self, version: u64) -> Result<ReadEntry, QueueError> {
+        if let Some(read) = self.kept.as_ref().and_then(|kept| kept.entry(version)) {
+            return Ok(read);
+        }
+        let get = |_| {
+            let (objects, key, asked) =
+                (self.store.objects().clone(), self.entry_key(version), Instant::now());
+            async move {
+                let (written_ms, bytes) = match objects.get(&key).await {
+                    Ok(entry) => (entry.meta.last_modified.timestamp_millis(), Some(entry.bytes().await?)),
+                    Err(object_store::Error::NotFound { .. }) => (0, None),
+                    Err(error) => return Err(error),
+                };
+                Ok(ReadEntry { version, bytes, written_ms, asked })
+            }
+        };
+        let read = self.store.in_window(self.store.hedged(Hedge::BacklogGet, 0, get)).await;
+        Ok(read.map_err(|error| self.failed_entry(version, &error))?.0)
+    }
+
+    fn failed_entry(&self, version: u64, error: &(dyn Error + 'static)) -> QueueError {
+        let entry = format!("{}/_delta_log/{}", self.describe(), entry_name(version));
+        self.failed(format!("GET of version {version}, {entry}"), error)
     }
 
     /// GETs the entry of a listed version. Retries for a while if it isn't there, since a store may list an entry before it
@@ -260,6 +294,22 @@ impl Lake {
     ) -> Result<Vec<u64>, QueueError> {
         let list = || self.list("log", after, limit, version_of_entry);
         self.store.again_if_unsorted(list).await
+    }
+
+    /// The oldest version in the log; `None` if it has none.
+    pub(crate) async fn oldest_version(&self) -> Result<Option<u64>, QueueError> {
+        match self.list_versions(None, 1).await?.first() {
+            Some(&listed) => self.first_of_run(listed).await.map(Some),
+            None => Ok(self.read_entry(0).await?.map(|_| 0)),
+        }
+    }
+
+    /// The first of the versions in a row that end with a listed one. A listing may lack keys that exist.
+    pub(crate) async fn first_of_run(&self, mut listed: u64) -> Result<u64, QueueError> {
+        while listed > 0 && self.read_entry(listed - 1).await?.is_some() {
+            listed -= 1;
+        }
+        Ok(listed)
     }
 
     /// LISTs the versions after `after` that have a checkpoint, or a part of one; ascending.
@@ -361,11 +411,20 @@ impl Lake {
 
     /// Like [`Lake::read_file`] for a file of about `size` bytes that messages wait for.
     pub(crate) async fn read_data_file(&self, key: &Path, size: u64) -> Result<Option<Bytes>, QueueError> {
+        self.read_hedged(Hedge::Get, key, size).await
+    }
+
+    /// The same for one of many files.
+    pub(crate) async fn read_backlog_file(&self, key: &Path, size: u64) -> Result<Option<Bytes>, QueueError> {
+        self.store.in_window(self.read_hedged(Hedge::BacklogGet, key, size)).await
+    }
+
+    async fn read_hedged(&self, hedge: Hedge, key: &Path, size: u64) -> Result<Option<Bytes>, QueueError> {
         let get = |_| {
             let (lake, key) = (self.clone(), key.clone());
             async move { lake.read_file(&key).await }
         };
-        Ok(self.store.hedged(Hedge::Get, size, get).await?.0)
+        Ok(self.store.hedged(hedge, size, get).await?.0)
     }
 
     /// When an object was written, in Unix milliseconds of the store's clock, rounded down to seconds; `None` if it isn't
@@ -413,6 +472,12 @@ impl Lake {
     fn refusal(&self, error: &(dyn Error + 'static)) -> Option<StorageError> {
         StorageError::of_failure(self.store.config(), error)
     }
+}
+
+fn log_store(root: Arc<dyn ObjectStore>, location: &Url, prefix: &Prefix) -> LogStoreRef {
+    let prefixed = Arc::new(PrefixStore::new(root.clone(), prefix.path().clone()));
+    // delta-rs's factory for `s3://` URLs builds the same log store, but parses every `AWS_*` variable first.
+    default_logstore(prefixed, root, location, &StorageConfig::default())
 }
 
 /// The URL of a prefix. Its segments are percent-encoded, so that `?`, `#` and `%` remain part of the key.
@@ -480,107 +545,4 @@ fn version(digits: &str) -> Option<u64> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::log::entry::Entry;
-    use crate::storage::Config;
-
-    #[test]
-    fn only_entries_are_versions() {
-        assert_eq!(version_of_entry(&entry_name(0)), Some(0));
-        assert_eq!(version_of_entry("00000000000000012345.json"), Some(12_345));
-        for name in [
-            "00000000000000000010.checkpoint.parquet",
-            "00000000000000000010.crc",
-            "00000000000000000001.00000000000000000010.compacted.json",
-            "_last_checkpoint",
-            "_commit_3f.json.tmp",
-            "1.json",
-            "0000000000000000001x.json",
-            "99999999999999999999.json",
-            "18446744073709551615.json",
-        ] {
-            assert_eq!(version_of_entry(name), None, "{name}");
-        }
-    }
-
-    #[test]
-    fn compactions_are_known_by_their_versions() {
-        let name = "00000000000000000001.00000000000000000010.compacted.json";
-        assert_eq!(versions_of_compaction(name), Some((1, 10)));
-        for name in
-            ["1.10.compacted.json", "00000000000000000001.json", "00000000000000000001.compacted.json"]
-        {
-            assert_eq!(versions_of_compaction(name), None, "{name}");
-        }
-    }
-
-    #[tokio::test]
-    async fn paths_in_the_log_are_relative_or_uris_of_the_bucket() {
-        let config = Config::of_server("http://127.0.0.1:1", "bucket", "key", "secret").unwrap();
-        let lake = Lake::new(&Store::connect(config).await.unwrap(), "a/table".parse().unwrap()).unwrap();
-        let key = |path: &str| {
-            let entry = serde_json::json!({ "add": { "path": path, "size": 1 } }).to_string();
-            lake.data_key(&Entry::parse(entry.as_bytes()).unwrap().adds[0].path)
-        };
-        for (path, expected) in [
-            ("x.parquet", "a/table/x.parquet"),
-            ("./b/../x", "a/table/x"),
-            ("../../../x", "x"),
-            ("s3://bucket/b/./x%20y", "b/x y"),
-            ("s3a://bucket/b//../x", "b/x"),
-            // What Spark writes, what older delta-rs wrote, and what RFC 3986 asks for.
-            ("day=10%253A30/x", "a/table/day=10%3A30/x"),
-            ("day=10:30/x", "a/table/day=10:30/x"),
-            ("file%3A/x", "a/table/file:/x"),
-            ("./file:/x", "a/table/file:/x"),
-            ("10:30/x", "a/table/10:30/x"),
-        ] {
-            assert_eq!(key(path).as_ref().map(Path::as_ref), Ok(expected), "{path}");
-        }
-        for (path, expected) in [
-            ("file:/x", "store (file)"),
-            ("file:///x", "store (file)"),
-            ("abfss:/container/x", "store (abfss)"),
-            ("dbfs:/x", "store (dbfs)"),
-            ("wasb+a-b.c:x", "store (wasb+a-b.c)"),
-            ("a:b/x", "store (a)"),
-            ("s3://other/x", "outside the bucket"),
-            ("s3:/bucket/x", "outside the bucket"),
-            ("s3://bucket", "outside the bucket"),
-            ("s3://bucket/", "empty segment"),
-            ("s3://bucket//x", "empty segment"),
-            ("s3://bucket/x/", "empty segment"),
-            ("s3://bucket/x/..", "empty segment"),
-            ("day=a%3A%2F%2Fb/x", "empty segment"),
-            ("b//x", "empty segment"),
-            ("/x", "empty segment"),
-            ("x/", "empty segment"),
-            ("", "empty segment"),
-            ("x%00", "control character"),
-        ] {
-            let refused = key(path).unwrap_err();
-            assert!(refused.contains(expected), "{path}: {refused}");
-        }
-        assert!(key(&format!("{}:x", "x".repeat(10_000))).unwrap_err().len() < 400);
-    }
-
-    #[test]
-    fn checkpoints_of_all_kinds_are_known() {
-        for name in [
-            "00000000000000000010.checkpoint.parquet",
-            "00000000000000000010.checkpoint.0000000001.0000000003.parquet",
-            "00000000000000000010.checkpoint.80a083e8-7026-4e79-81be-64bd76c43a11.json",
-        ] {
-            assert_eq!(version_of_checkpoint(name), Some(10), "{name}");
-        }
-        for name in [
-            "00000000000000000010.json",
-            "10.checkpoint.parquet",
-            "_last_checkpoint",
-            "00000000000000000010.crc",
-        ] {
-            assert_eq!(version_of_checkpoint(name), None, "{name}");
-        }
-    }
-}
+mod tests;

@@ -1,9 +1,12 @@
 //! The objects of a table: their keys, the format of log entries, and the requests that read and write them.
 
 pub(crate) mod announcement;
+pub(crate) mod backlog;
 pub(crate) mod data_files;
+pub(crate) mod entries;
 pub(crate) mod entry;
 pub(crate) mod hints;
+mod kept_entries;
 pub(crate) mod kernel;
 pub(crate) mod lake;
 pub(crate) mod subscription_keys;

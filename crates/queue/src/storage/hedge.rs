@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::Store;
+use super::retry::window::Window;
 
 /// Bodies up to each of these sizes are compared with each other. Larger ones aren't hedged: their time is bandwidth, which
 /// a second transfer would only share.
@@ -40,6 +41,8 @@ pub(super) fn is_hedge() -> bool {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Hedge {
     Get,
+    /// One of many GETs in flight. No message waits for it unless it is very slow.
+    BacklogGet,
     Put,
 }
 
@@ -48,7 +51,7 @@ impl Hedge {
     fn budget(self) -> f64 {
         match self {
             Self::Get => 0.1,
-            Self::Put => 0.02,
+            Self::BacklogGet | Self::Put => 0.02,
         }
     }
 
@@ -56,7 +59,7 @@ impl Hedge {
     fn most(self) -> u32 {
         match self {
             Self::Get => 2,
-            Self::Put => 1,
+            Self::BacklogGet | Self::Put => 1,
         }
     }
 
@@ -65,6 +68,7 @@ impl Hedge {
         match self {
             // If more than a tenth of the GETs sleep on a lock, p90 is one of them.
             Self::Get => p90.clamp(p50 * 3, p50 * 5).max(Duration::from_millis(5)),
+            Self::BacklogGet => (p90 * 3).max(Duration::from_millis(100)),
             Self::Put => (p90 * 2).max(Duration::from_millis(100)),
         }
     }
@@ -74,10 +78,11 @@ impl Hedge {
 #[derive(Debug, Default)]
 pub(super) struct Hedging {
     /// By [`Hedge`] and size class.
-    recent: [[Mutex<Recent>; SIZE_CLASSES.len()]; 2],
+    recent: [[Mutex<Recent>; SIZE_CLASSES.len()]; 3],
     failed_at: Mutex<Option<Instant>>,
     /// Each PUT that lost and is still on its way holds a receiver.
     losing_puts: watch::Sender<()>,
+    pub(super) window: Window,
 }
 
 impl Hedging {

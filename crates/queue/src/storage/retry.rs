@@ -3,6 +3,8 @@
 //! Every request of `object_store`'s client goes through [`RetryingStore`], including those of delta-rs and its kernel; the
 //! client's own retries are off. The outcome of an attempt is recorded where the answer is seen (`counting`).
 
+pub(super) mod window;
+
 use std::cell::{Cell, RefCell};
 use std::error::Error;
 use std::fmt;
@@ -314,7 +316,12 @@ impl RetryingStore {
             attempts += 1;
             let _ = ATTEMPTS.try_with(|counted| counted.set(counted.get() + 1));
             let attempt_and_pause = async {
+                let sent = tokio::time::Instant::now();
                 let (result, outcome) = noting(attempt()).await;
+                // Behind a proxy, a 503 may have no code.
+                if method == "GET" && (outcome.is_throttled() || outcome.status == Some(503)) {
+                    self.requests.hedging.window.throttled(sent);
+                }
                 let Err(error) = result else { return Some(result) };
                 let is_retryable = is_retryable(method, &error, &outcome);
                 last = outcome;

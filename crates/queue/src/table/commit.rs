@@ -17,7 +17,9 @@ use super::access::Access;
 use super::checkpoint::RecentEntries;
 use super::identity::{Witness, check_entry, names_the_table};
 use crate::error::QueueError;
+use crate::log::backlog::Backlog;
 use crate::log::data_files::store_again_if_old;
+use crate::log::entries::Entries;
 use crate::log::entry::{Entry, StoredFile, naming_table};
 use crate::log::lake::{Lake, Written};
 use crate::storage::{Backoff, MAX_BACKOFF};
@@ -116,6 +118,8 @@ pub(crate) const TIP_MAY_BE_STALE: Duration = Duration::from_secs(2);
 
 /// The most entries that are requested at once.
 const MAX_READS_AT_ONCE: u64 = 16;
+/// After this many versions in a row, a producer is behind, and not just one of many.
+const BEHIND: u64 = 64;
 /// The weight of the latest count in the moving average `others`.
 const OTHERS_GAIN: f64 = 0.25;
 
@@ -311,7 +315,17 @@ impl Committer {
     pub(crate) async fn read_on<P: Proposal>(&mut self, proposal: &mut P) -> Result<Found, P::Error> {
         let expected = (self.others - f64::from(self.passed)).max(0.0).ceil() as u64;
         let mut at_once = (expected + 1).min(MAX_READS_AT_ONCE);
+        let mut behind_at = self.next + BEHIND;
         loop {
+            if self.next >= behind_at {
+                let mut backlog = Backlog::from(&self.lake, self.next);
+                while let Some((bytes, asked)) = backlog.next().await? {
+                    if let Some(found) = self.pass(&bytes, asked, proposal).await? {
+                        return Ok(found);
+                    }
+                }
+                behind_at = self.next + BEHIND;
+            }
             let asked = Instant::now();
             let lake = self.lake.clone();
             let entries =
@@ -321,45 +335,49 @@ impl Committer {
             while let Some(bytes) = entries.try_next().await? {
                 // This can follow a PUT that was answered "exists": the store may answer 409 without having an object.
                 let Some(bytes) = bytes else { return Ok(Found::Nothing) };
-                let entry = Entry::parse(&bytes)
-                    .map_err(|detail| QueueError::BadEntry { version: self.next, detail })?;
-                if entry.commit_id == Some(proposal.commit_id()) {
-                    return Ok(Found::Ours);
+                if let Some(found) = self.pass(&bytes, asked, proposal).await? {
+                    return Ok(found);
                 }
-                check_entry(&self.lake, &entry).await?;
-                if self.may_be_late(self.next).await? {
-                    return Ok(Found::Nothing);
-                }
-                Access::Write.check(&self.lake, entry.protocol.as_ref(), entry.metadata.as_ref())?;
-                let version = self.next;
-                if let Some(recent) = &self.recent {
-                    recent.note(version, &bytes);
-                }
-                self.next = version + 1;
-                self.saw_entry(asked);
-                self.passed += 1;
-                proposal.passed(version, &entry)?;
             }
             at_once = (at_once * 2).min(MAX_READS_AT_ONCE);
         }
+    }
+
+    /// Goes past the entry of `next`, which a GET sent at `asked` has found, unless the reading ends with it.
+    async fn pass<P: Proposal>(
+        &mut self,
+        bytes: &Bytes,
+        asked: Instant,
+        proposal: &mut P,
+    ) -> Result<Option<Found>, P::Error> {
+        let version = self.next;
+        let entry = Entry::parse(bytes).map_err(|detail| QueueError::BadEntry { version, detail })?;
+        if entry.commit_id == Some(proposal.commit_id()) {
+            return Ok(Some(Found::Ours));
+        }
+        check_entry(&self.lake, &entry).await?;
+        if self.may_be_late(version).await? {
+            return Ok(Some(Found::Nothing));
+        }
+        Access::Write.check(&self.lake, entry.protocol.as_ref(), entry.metadata.as_ref())?;
+        if let Some(recent) = &self.recent {
+            recent.note(version, bytes);
+        }
+        self.next = version + 1;
+        self.saw_entry(asked);
+        self.passed += 1;
+        proposal.passed(version, &entry).map(|()| None)
     }
 
     /// Gives the proposal the versions from `first` to before `next` that a cleanup has left, the last few at most. Another
     /// producer may have committed files of this one in them: it does so within a few versions or never.
     async fn pass_remaining<P: Proposal>(&self, first: u64, proposal: &mut P) -> Result<(), P::Error> {
         let first = first.max(self.next.saturating_sub(MAX_READS_AT_ONCE));
-        let read =
-            |version| async move { Ok::<_, QueueError>((version, self.lake.read_entry(version).await?)) };
-        let mut entries = stream::iter(first..self.next).map(read).buffered(MAX_READS_AT_ONCE as usize);
-        let mut remaining = Vec::new();
-        while let Some((version, bytes)) = entries.try_next().await? {
-            match bytes {
+        let (mut entries, mut remaining) = (Entries::new(&self.lake, first..self.next), Vec::new());
+        while let Some(read) = entries.next().await? {
+            match read.parse()? {
                 None => remaining.clear(),
-                Some(bytes) => {
-                    let entry =
-                        Entry::parse(&bytes).map_err(|detail| QueueError::BadEntry { version, detail })?;
-                    remaining.push((version, entry));
-                }
+                Some(entry) => remaining.push((read.version, entry)),
             }
         }
         proposal.skipped(remaining.first().map_or(self.next, |(version, _)| *version))?;
@@ -418,6 +436,10 @@ impl Committer {
         match versions.last().max(checkpoints.last()) {
             None => return Err(self.lake.made_anew(self.next - 1)),
             Some(&tip) if tip < self.next => {}
+            // One answer had it missing, but nothing was cleaned: all that follows has to be read.
+            Some(_)
+                if versions.starts_with(&[self.next - 1, self.next])
+                    && !self.may_be_late(self.next - 1).await? => {}
             // The entry may be ours. The next PUT will be answered "exists", and then the entry is read.
             Some(_) if unsure && versions.contains(&self.next) && !self.may_be_late(self.next).await? => {}
             Some(_) if unsure => {

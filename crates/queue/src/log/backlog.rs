@@ -1,0 +1,72 @@
+//! Reads ahead for a consumer or a producer that is behind. Only versions that exist are read ahead: a GET of a key that is
+//! being written costs a request, and on MinIO it delays the commit.
+//!
+//! If the end of the log isn't known, single GETs far ahead look for it while the entries are read. Each that finds its
+//! entry shows that all versions before it exist. They stop a few versions before the end, which the caller reads itself.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use super::entries::Entries;
+use super::lake::Lake;
+use crate::error::QueueError;
+
+/// Fewer versions aren't worth reading ahead.
+pub(crate) const MIN_BACKLOG: u64 = 8;
+
+#[derive(Debug)]
+pub(crate) struct Backlog {
+    entries: Entries,
+    /// The versions before this one exist.
+    end: watch::Receiver<u64>,
+    _looking: JoinSet<()>,
+}
+
+impl Backlog {
+    /// These versions, which exist.
+    pub(crate) fn of(lake: &Lake, versions: Range<u64>) -> Self {
+        let (_, end) = watch::channel(versions.end);
+        Self { entries: Entries::new(lake, versions), end, _looking: JoinSet::new() }
+    }
+
+    /// The versions from `first` to about the end of the log.
+    pub(crate) fn from(lake: &Lake, first: u64) -> Self {
+        let (found, end) = watch::channel(first);
+        let _looking = JoinSet::from_iter([look_for_the_end(lake.clone(), first, found)]);
+        Self { entries: Entries::new(lake, first..first), end, _looking }
+    }
+
+    /// The next entry, and when its GET was sent. Don't call it again after `None`: the backlog has ended, or its next entry
+    /// is missing, and the caller has to find out why.
+    pub(crate) async fn next(&mut self) -> Result<Option<(Bytes, Instant)>, QueueError> {
+        loop {
+            self.entries.extend_to(*self.end.borrow_and_update());
+            if let Some(read) = self.entries.next().await? {
+                return Ok(read.bytes.map(|bytes| (bytes, read.asked)));
+            }
+            if self.end.changed().await.is_err() {
+                return Ok(None);
+            }
+        }
+    }
+}
+
+/// The stride grows until a GET misses, and is halved from then on. A GET that fails counts as a miss.
+async fn look_for_the_end(lake: Lake, mut end: u64, found: watch::Sender<u64>) {
+    let (mut stride, mut has_missed) = (MIN_BACKLOG, false);
+    while stride >= MIN_BACKLOG
+        && let Some(further) = end.checked_add(stride)
+    {
+        if let Ok(Some(_)) = lake.read_entry(further - 1).await {
+            end = further;
+            found.send_replace(end);
+        } else {
+            has_missed = true;
+        }
+        stride = if has_missed { stride / 2 } else { stride.saturating_mul(4) };
+    }
+}

@@ -1,0 +1,141 @@
+//! Reads many log entries in order, with many GETs in flight, and searches the log with few round trips.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::try_join_all;
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
+
+use super::entry::Entry;
+use super::lake::Lake;
+use crate::error::QueueError;
+
+/// How many entries are requested ahead at first, and at most. That is more than are in flight, so that one slow answer
+/// doesn't hold up the rest.
+const FIRST_AHEAD: usize = 16;
+const MAX_AHEAD: usize = 1024;
+/// About the most bytes of entries that are held.
+const MAX_AHEAD_BYTES: usize = 16 << 20;
+/// An entry that is taken this long after its GET was requested too early.
+const TOO_EARLY: Duration = Duration::from_secs(1);
+/// How many versions each round of a search requests.
+const PROBES: u64 = 16;
+
+/// The answer to a GET of a log entry.
+#[derive(Clone, Debug)]
+pub(crate) struct ReadEntry {
+    pub version: u64,
+    /// `None` if it isn't there.
+    pub bytes: Option<Bytes>,
+    /// When it was written, in Unix milliseconds of the store's clock, rounded down to seconds; 0 if it isn't there.
+    pub written_ms: i64,
+    /// When the GET was sent.
+    pub asked: Instant,
+}
+
+impl ReadEntry {
+    pub(crate) fn parse(&self) -> Result<Option<Entry>, QueueError> {
+        let entry = self.bytes.as_deref().map(Entry::parse).transpose();
+        entry.map_err(|detail| QueueError::BadEntry { version: self.version, detail })
+    }
+}
+
+/// The entries of versions that should exist, in the given order. It reads about as far ahead as its caller gets in a
+/// second. Dropping it cancels its requests.
+#[derive(Debug)]
+pub(crate) struct Entries<I = Range<u64>> {
+    lake: Lake,
+    /// Those that aren't requested yet.
+    versions: I,
+    requested: VecDeque<JoinHandle<Result<ReadEntry, QueueError>>>,
+    ahead: usize,
+}
+
+impl<I: Iterator<Item = u64>> Entries<I> {
+    pub(crate) fn new(lake: &Lake, versions: impl IntoIterator<IntoIter = I>) -> Self {
+        let (lake, versions) = (lake.clone(), versions.into_iter());
+        Self { lake, versions, requested: VecDeque::new(), ahead: FIRST_AHEAD }
+    }
+
+    /// The next entry; `None` after the last. One counts as missing after two GETs. Cancel safe.
+    pub(crate) async fn next(&mut self) -> Result<Option<ReadEntry>, QueueError> {
+        while self.requested.len() <= self.ahead
+            && let Some(version) = self.versions.next()
+        {
+            let lake = self.lake.clone();
+            self.requested.push_back(tokio::spawn(async move { read_twice(&lake, version).await }));
+        }
+        let Some(first) = self.requested.front_mut() else { return Ok(None) };
+        let was_waiting = first.is_finished();
+        let read = first.await;
+        self.requested.pop_front();
+        let read = read??;
+        let is_early = was_waiting && read.asked.elapsed() > TOO_EARLY;
+        let fitting = MAX_AHEAD_BYTES / read.bytes.as_ref().map_or(1, |bytes| bytes.len().max(1));
+        self.ahead =
+            self.ahead.saturating_add_signed(if is_early { -1 } else { 1 }).min(MAX_AHEAD.min(fitting));
+        Ok(Some(read))
+    }
+}
+
+impl Entries {
+    /// Reads on up to before `end`.
+    pub(crate) fn extend_to(&mut self, end: u64) {
+        self.versions.end = end;
+    }
+}
+
+impl<I> Drop for Entries<I> {
+    fn drop(&mut self) {
+        self.requested.iter().for_each(JoinHandle::abort);
+    }
+}
+
+async fn read_twice(lake: &Lake, version: u64) -> Result<ReadEntry, QueueError> {
+    match lake.read_backlog_entry(version).await? {
+        ReadEntry { bytes: None, .. } => lake.read_backlog_entry(version).await,
+        read => Ok(read),
+    }
+}
+
+/// The first of `versions` whose entry `is_reached`, if all after it are too; `versions.end` if there is none. Otherwise
+/// one that is reached and follows one that isn't.
+pub(crate) async fn search(
+    lake: &Lake,
+    mut versions: Range<u64>,
+    is_reached: impl Fn(&ReadEntry) -> bool,
+) -> Result<u64, QueueError> {
+    while !versions.is_empty() {
+        let step = (versions.end - versions.start).div_ceil(PROBES);
+        let probes = (versions.start + step - 1..versions.end).step_by(step as usize);
+        for read in try_join_all(probes.map(|version| lake.read_backlog_entry(version))).await? {
+            if is_reached(&read) {
+                versions.end = read.version;
+                break;
+            }
+            versions.start = read.version + 1;
+        }
+    }
+    Ok(versions.start)
+}
+
+/// The latest version, given one that exists. Sends no LIST, and one GET if `known` is the latest.
+pub(crate) async fn latest_version(lake: &Lake, mut known: u64) -> Result<u64, QueueError> {
+    // After a search, this is the second GET that has to miss.
+    while lake.read_entry(known + 1).await?.is_some() {
+        let probes = [1, 4, 8, 12, 16, 20, 24].map(|bits| lake.read_backlog_entry(known + 1 + (1 << bits)));
+        let mut unknown = known + 2..known + 2;
+        for read in try_join_all(probes).await? {
+            match read.bytes {
+                Some(_) => unknown = read.version + 1..read.version + 1,
+                None if unknown.is_empty() => unknown.end = read.version,
+                None => {}
+            }
+        }
+        known = search(lake, unknown, |read| read.bytes.is_none()).await? - 1;
+    }
+    Ok(known)
+}

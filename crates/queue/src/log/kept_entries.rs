@@ -1,0 +1,127 @@
+//! Opening a table reads the entries since its last checkpoint. A consumer keeps them, since it needs them again to decide
+//! where it begins, and to deliver them.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::stream::BoxStream;
+use futures::{StreamExt, stream};
+use object_store::path::Path;
+use object_store::{
+    CopyOptions, GetOptions, GetResult, GetResultPayload, ListResult, MultipartUpload, ObjectMeta,
+    ObjectStore, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
+};
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use super::entries::ReadEntry;
+use super::lake::version_of_entry;
+
+/// Entries beyond this are fetched again.
+const MAX_BYTES: usize = 16 << 20;
+
+/// A store that fetches each entry of one log only once.
+pub(super) struct KeptEntries {
+    inner: Arc<dyn ObjectStore>,
+    /// The entries by version, and the sum of their sizes.
+    kept: Mutex<(BTreeMap<u64, ReadEntry>, usize)>,
+}
+
+impl KeptEntries {
+    pub(super) fn of(inner: Arc<dyn ObjectStore>) -> Self {
+        Self { inner, kept: Mutex::default() }
+    }
+
+    pub(super) fn entry(&self, version: u64) -> Option<ReadEntry> {
+        self.kept.lock().0.get(&version).cloned()
+    }
+
+    async fn fetch(&self, location: &Path, version: u64) -> Result<ReadEntry> {
+        let asked = Instant::now();
+        let object = self.inner.get_opts(location, GetOptions::default()).await?;
+        let written_ms = object.meta.last_modified.timestamp_millis();
+        // A copy, since the body may be a slice of a larger buffer and would keep all of it in memory.
+        let bytes = Bytes::copy_from_slice(&object.bytes().await?);
+        let (size, read) = (bytes.len(), ReadEntry { version, bytes: Some(bytes), written_ms, asked });
+        let (entries, kept_bytes) = &mut *self.kept.lock();
+        if *kept_bytes + size <= MAX_BYTES {
+            *kept_bytes += size;
+            entries.insert(version, read.clone());
+        }
+        Ok(read)
+    }
+}
+
+impl fmt::Display for KeptEntries {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(&self.inner, f)
+    }
+}
+
+impl fmt::Debug for KeptEntries {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("KeptEntries").finish_non_exhaustive()
+    }
+}
+
+#[async_trait]
+impl ObjectStore for KeptEntries {
+    async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
+        let is_whole = !options.head && options.range.is_none();
+        let Some(version) = location.filename().and_then(version_of_entry).filter(|_| is_whole) else {
+            return self.inner.get_opts(location, options).await;
+        };
+        let read = match self.entry(version) {
+            Some(read) => read,
+            None => self.fetch(location, version).await?,
+        };
+        let bytes = read.bytes.unwrap_or_default();
+        let size = bytes.len() as u64;
+        let last_modified = chrono::DateTime::from_timestamp_millis(read.written_ms).unwrap_or_default();
+        Ok(GetResult {
+            payload: GetResultPayload::Stream(stream::iter([Ok(bytes)]).boxed()),
+            meta: ObjectMeta { location: location.clone(), last_modified, size, e_tag: None, version: None },
+            range: 0..size,
+            attributes: Default::default(),
+        })
+    }
+
+    async fn put_opts(&self, location: &Path, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
+        self.inner.put_opts(location, payload, options).await
+    }
+
+    async fn put_multipart_opts(
+        &self,
+        location: &Path,
+        options: PutMultipartOptions,
+    ) -> Result<Box<dyn MultipartUpload>> {
+        self.inner.put_multipart_opts(location, options).await
+    }
+
+    fn delete_stream(&self, locations: BoxStream<'static, Result<Path>>) -> BoxStream<'static, Result<Path>> {
+        self.inner.delete_stream(locations)
+    }
+
+    fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
+        self.inner.list(prefix)
+    }
+
+    fn list_with_offset(
+        &self,
+        prefix: Option<&Path>,
+        offset: &Path,
+    ) -> BoxStream<'static, Result<ObjectMeta>> {
+        self.inner.list_with_offset(prefix, offset)
+    }
+
+    async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
+        self.inner.list_with_delimiter(prefix).await
+    }
+
+    async fn copy_opts(&self, from: &Path, to: &Path, options: CopyOptions) -> Result<()> {
+        self.inner.copy_opts(from, to, options).await
+    }
+}

@@ -1,0 +1,129 @@
+//! Limits the GETs in flight that read a backlog. The limit is halved when the store throttles, and grows by one for each
+//! round of answers, like TCP's congestion window. Requests at the end of the log never wait for it.
+
+use parking_lot::Mutex;
+use rustix::process::{Resource, getrlimit};
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::Instant;
+
+use crate::storage::Store;
+
+/// At 30 ms a GET, this is more than the 5,500 GETs a second that S3 allows for a prefix.
+const MAX_IN_FLIGHT: usize = 256;
+/// With two, a key that is throttled for long doesn't hold up all others.
+const MIN_IN_FLIGHT: usize = 2;
+
+#[derive(Debug)]
+pub(in crate::storage) struct Window {
+    permits: Semaphore,
+    max: usize,
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+struct State {
+    size: f64,
+    /// The permits that exist, taken or not. Those beyond `size` are given up as their requests end.
+    issued: usize,
+    shrunk_at: Option<Instant>,
+}
+
+impl Default for Window {
+    fn default() -> Self {
+        // Each request needs a connection, and macOS allows a process only 256 open files by default.
+        let open_files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+        Self::of((open_files / 4).clamp(MIN_IN_FLIGHT as u64, MAX_IN_FLIGHT as u64) as usize)
+    }
+}
+
+impl Window {
+    fn of(max: usize) -> Self {
+        let state = State { size: max as f64, issued: max, shrunk_at: None };
+        Self { permits: Semaphore::new(max), max, state: Mutex::new(state) }
+    }
+
+    /// Notes that the store throttled a GET that was sent at `sent`. All that were in flight together count once.
+    pub(super) fn throttled(&self, sent: Instant) {
+        let mut state = self.state.lock();
+        if state.shrunk_at < Some(sent) {
+            state.size = (state.size / 2.0).max(MIN_IN_FLIGHT as f64);
+            state.shrunk_at = Some(Instant::now());
+            state.issued -= self.permits.forget_permits(state.issued.saturating_sub(state.size as usize));
+        }
+    }
+
+    async fn run<T>(&self, request: impl Future<Output = T>) -> T {
+        // The semaphore is never closed.
+        let permit = self.permits.acquire().await.ok();
+        let answer = request.await;
+        permit.into_iter().for_each(|permit| self.release(permit));
+        answer
+    }
+
+    fn release(&self, permit: SemaphorePermit<'_>) {
+        let mut state = self.state.lock();
+        state.size = (state.size + 1.0 / state.size).min(self.max as f64);
+        if state.issued > state.size as usize {
+            state.issued -= 1;
+            permit.forget();
+        } else if state.issued < state.size as usize {
+            state.issued += 1;
+            self.permits.add_permits(1);
+        }
+    }
+}
+
+impl Store {
+    /// Runs one of many GETs when there is room for it. It keeps its place while it is retried. Poll it without pauses, as
+    /// a task does: others wait for it.
+    pub(crate) async fn in_window<T>(&self, request: impl Future<Output = T>) -> T {
+        self.requests.hedging.window.run(request).await
+    }
+
+    /// The most GETs that [`Store::in_window`] runs at once.
+    pub(crate) fn max_window(&self) -> usize {
+        self.requests.hedging.window.max
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+    use std::time::Duration;
+
+    use futures::future::join_all;
+
+    use super::*;
+
+    /// Sends 5,000 GETs of 30 ms to a store that throttles those beyond `capacity` at once. Returns the most in flight
+    /// during the last thousand, and how many attempts were throttled.
+    async fn send(window: &Window, capacity: usize) -> (usize, usize) {
+        let [in_flight, most, throttled] = &[0; 3].map(Cell::new);
+        let get = |number| async move {
+            loop {
+                in_flight.set(in_flight.get() + 1);
+                most.set(most.get().max(if number >= 4_000 { in_flight.get() } else { 0 }));
+                let (sent, is_throttled) = (Instant::now(), in_flight.get() > capacity);
+                tokio::time::sleep(Duration::from_millis(30)).await;
+                in_flight.set(in_flight.get() - 1);
+                if !is_throttled {
+                    return;
+                }
+                throttled.set(throttled.get() + 1);
+                window.throttled(sent);
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        join_all((0..5_000).map(|number| window.run(get(number)))).await;
+        (most.get(), throttled.get())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_window_shrinks_to_what_the_store_takes_and_grows_back() {
+        let window = Window::of(64);
+        assert_eq!(send(&window, usize::MAX).await, (64, 0));
+        let (most, throttled) = send(&window, 15).await;
+        assert!((15..=18).contains(&most) && throttled < 500, "{most} in flight, {throttled} throttled");
+        assert_eq!(send(&window, usize::MAX).await, (64, 0));
+    }
+}
