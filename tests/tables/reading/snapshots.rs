@@ -22,9 +22,13 @@ async fn delete(store: &TestStore, lake: &Lake, name: &str) {
 
 /// A table whose version 4 has compacted all files but the first.
 async fn optimized(store: &TestStore) -> Lake {
+    optimized_with(store, "{}").await
+}
+
+async fn optimized_with(store: &TestStore, properties: &str) -> Lake {
     let lake = lake(store, "snapshot");
     let fields = [("data", "binary"), ("producer", "integer"), ("seq", "long")];
-    put(store, &entry(&lake, 0), &table(PLAIN_PROTOCOL, &fields, "[]", "{}")).await;
+    put(store, &entry(&lake, 0), &table(PLAIN_PROTOCOL, &fields, "[]", properties)).await;
     for (version, name) in (1..).zip(["ab", "cd", "ef"]) {
         put(store, &entry(&lake, version), &letters(store, &lake, name).await).await;
     }
@@ -42,8 +46,12 @@ async fn checkpoint(lake: &Lake) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_snapshot_takes_the_place_of_a_vacuumed_or_cleaned_history() {
     let store = &TestStore::embedded().await;
-    for (damage, snapshot) in [("none", None), ("vacuumed", Some(4)), ("cleaned", Some(4))] {
-        let lake = optimized(store).await;
+    let damages = [("none", None), ("vacuumed", Some(4)), ("cleaned", Some(4))];
+    let creators = ["{}", r#"{"s3mq.createdBy":"s3mq/0.1.0"}"#];
+    for (properties, (damage, snapshot)) in
+        creators.into_iter().flat_map(|one| damages.map(|damage| (one, damage)))
+    {
+        let lake = optimized_with(store, properties).await;
         if damage == "vacuumed" {
             delete(store, &lake, "ef").await;
         } else if damage == "cleaned" {

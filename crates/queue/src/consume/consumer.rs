@@ -24,7 +24,7 @@ use crate::data::columns::Layout;
 use crate::error::QueueError;
 use crate::log::entry::{Add, EndOfStream, Entry, Metadata};
 use crate::log::lake::Lake;
-use crate::table::access::{Access, is_created_by_s3mq};
+use crate::table::access::Access;
 use crate::table::live_files::live_files;
 use crate::table::open::open;
 use crate::table::schema::layout;
@@ -160,11 +160,12 @@ impl Consumer {
     ) -> Result<Self, QueueError> {
         let lake = &lake.bound();
         let has_existed = lake.table_id().is_some();
-        let oldest = lake.list_versions(None, 1).await?.first().copied();
+        let mut oldest = lake.oldest_version().await?;
         if oldest.is_none() && has_existed {
-            return Err(lake.made_anew(0));
+            oldest = Some(lake.oldest_version().await?.ok_or_else(|| lake.made_anew(0))?);
         }
-        let opened = if oldest.is_some() { Some(open(lake).await?) } else { None };
+        let keeping = &lake.keeping_entries();
+        let opened = if oldest.is_some() { Some(open(keeping).await?) } else { None };
         if let Some(opened) = &opened {
             Access::Read.check(lake, Some(&opened.protocol), Some(&opened.metadata))?;
         }
@@ -172,7 +173,7 @@ impl Consumer {
         // the oldest.
         let oldest = match lake.store().lists_in_order() {
             true => oldest,
-            false => lake.list_versions(None, 1).await?.first().copied(),
+            false => lake.oldest_version().await?,
         };
         let oldest = oldest.unwrap_or(0);
         let latest = opened.as_ref().map(|opened| opened.version);
@@ -195,12 +196,10 @@ impl Consumer {
         };
         let snapshot = match &opened {
             Some(table) if options.start == Start::Earliest => {
-                let is_ours = is_created_by_s3mq(&table.metadata);
-                Some(table.version)
-                    .zip(History::unless_replayable(lake, oldest..=table.version, is_ours).await?)
+                Some(table.version).zip(History::unless_replayable(keeping, oldest, table).await?)
             }
             _ if selection.as_ref().is_some_and(|selection| selection.is_in_snapshot) => {
-                Some((first_version, History::read(lake, oldest..=first_version).await?))
+                Some((first_version, History::read(keeping, oldest..=first_version).await?))
             }
             _ => None,
         };
@@ -429,7 +428,13 @@ impl Follower {
         self.finish(version, entry.end.map(|end| EndOfStream { version, ..end })).await
     }
 
-    async fn fetch(&mut self, first: Position, files: Vec<Add>, commit_sent_us: Option<i64>) -> Sent {
+    /// Fetches files, each given with the time of its commit.
+    async fn fetch(
+        &mut self,
+        first: Position,
+        files: Vec<(Option<i64>, Add)>,
+        commit_sent_us: Option<i64>,
+    ) -> Sent {
         let discovered_us = self.anchor.now_us();
         for (file, add) in (first.file..).zip(files) {
             let next = Position { file, ..first };

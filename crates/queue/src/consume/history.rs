@@ -2,15 +2,21 @@
 //! is preferred: it has the order of the messages, and their sequence numbers show any loss.
 
 use std::collections::HashSet;
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 
 use futures::{StreamExt, TryStreamExt, future, stream};
 
 use crate::error::QueueError;
-use crate::log::entry::{EndOfStream, Entry};
+use crate::log::entries::Entries;
+use crate::log::entry::{Add, EndOfStream, Entry};
 use crate::log::lake::Lake;
+use crate::table::access::is_created_by_s3mq;
+use crate::table::live_files::{Survey, survey};
+use crate::table::open::Opened;
 
-const AT_ONCE: usize = 32;
+const HEADS_AT_ONCE: usize = 32;
+/// Retention doesn't compact larger files.
+const MAX_COMPACTED_BYTES: u64 = 4 << 20;
 
 /// What a range of log entries says.
 #[derive(Debug, Default)]
@@ -20,54 +26,85 @@ pub(super) struct History {
     /// Files that a replay would fetch and VACUUM may have deleted.
     removed: Vec<String>,
     has_deletion_vectors: bool,
+    /// Whether another client has compacted files that these entries don't add.
+    has_older_rows: bool,
 }
 
 impl History {
     /// Reads up to the first entry that is missing or broken.
     pub(super) async fn read(lake: &Lake, versions: RangeInclusive<u64>) -> Result<Self, QueueError> {
         let (mut history, mut added) = (Self::default(), HashSet::new());
-        let mut entries =
-            stream::iter(versions.clone()).map(|version| entry(lake, version)).buffered(AT_ONCE);
-        for version in versions {
-            let Some(entry) = entries.try_next().await?.flatten() else { break };
-            history.ends.extend(entry.end.map(|end| EndOfStream { version, ..end }));
-            history.removed.extend(entry.removes.iter().filter_map(|path| added.take(path)));
+        let mut entries = Entries::new(lake, versions);
+        while let Some(read) = entries.next().await? {
+            let Ok(Some(entry)) = read.parse() else { break };
+            history.ends.extend(entry.end.map(|end| EndOfStream { version: read.version, ..end }));
+            for path in &entry.removes {
+                match added.take(path) {
+                    Some(path) => history.removed.push(path),
+                    None => history.has_older_rows |= entry.commit_id.is_none() && !entry.removes_rows,
+                }
+            }
             history.has_deletion_vectors |= entry.has_deletion_vectors;
             added.extend(entry.adds.into_iter().map(|add| add.path));
         }
         Ok(history)
     }
 
-    /// The history of a log with these versions if it can't deliver the table's rows; `None` if it can.
+    /// The history of a log that begins with `oldest` if it can't deliver the table's rows; `None` if it can.
     pub(super) async fn unless_replayable(
         lake: &Lake,
-        versions: RangeInclusive<u64>,
-        is_ours: bool,
+        oldest: u64,
+        table: &Opened,
     ) -> Result<Option<Self>, QueueError> {
-        // A queue's log is long, and retention keeps the files of all its entries. If another client compacted and vacuumed
-        // it, the oldest file shows that. If a request fails here, the replay meets it too, and says what is undelivered.
-        if is_ours && !is_first_file_gone(lake, versions.clone()).await.unwrap_or(false) {
-            return Ok(None);
-        }
         // Other writers clean their log and keep the rows.
-        let is_cut = !is_ours && *versions.start() > 0;
-        let mut history = Self::read(lake, versions).await?;
+        let mut is_cut = oldest > 0;
+        // A queue's log is long, and retention keeps the files of all its entries. So it is read twice only if the table's
+        // files show that another client may have been at work.
+        if is_created_by_s3mq(&table.metadata) {
+            let first = if is_cut { first_commit(lake, oldest).await? } else { None };
+            let (began_ms, adds) = first.unwrap_or((i64::MIN, Vec::new()));
+            let files = survey(lake, table, adds.into_iter().map(|add| add.path).collect()).await?;
+            // Retention expires messages before it cleans their entries.
+            is_cut = files.oldest_ms.is_some_and(|oldest_ms| oldest_ms <= began_ms);
+            // If a request fails here, the replay meets it too, and says what is undelivered.
+            let is_vacuumed = is_first_file_gone(lake, oldest..table.version, &files);
+            if !is_cut && !files.has_foreign && !is_vacuumed.await.unwrap_or(false) {
+                return Ok(None);
+            }
+        }
+        let mut history = Self::read(lake, oldest..=table.version).await?;
+        is_cut |= oldest > 0 && history.has_older_rows;
         let removed = stream::iter(std::mem::take(&mut history.removed));
-        let is_vacuumed = removed.map(|path| is_gone(lake, path)).buffered(AT_ONCE).try_any(future::ready);
+        let is_vacuumed =
+            removed.map(|path| is_gone(lake, path)).buffered(HEADS_AT_ONCE).try_any(future::ready);
         Ok((is_cut || history.has_deletion_vectors || is_vacuumed.await?).then_some(history))
     }
 }
 
-async fn entry(lake: &Lake, version: u64) -> Result<Option<Entry>, QueueError> {
-    Ok(lake.read_entry(version).await?.and_then(|bytes| Entry::parse(&bytes).ok()))
+/// When the log's first version was committed, in Unix milliseconds, and the files that it adds.
+async fn first_commit(lake: &Lake, oldest: u64) -> Result<Option<(i64, Vec<Add>)>, QueueError> {
+    let Some(read) = Entries::new(lake, [oldest]).next().await? else { return Ok(None) };
+    // Its writer's clock may be fast.
+    let stored_ms = read.written_ms + 999;
+    let of_entry = |entry: Entry| (entry.committed_ms.map_or(stored_ms, |ms| ms.min(stored_ms)), entry.adds);
+    Ok(read.parse().ok().flatten().map(of_entry))
 }
 
-async fn is_first_file_gone(lake: &Lake, versions: RangeInclusive<u64>) -> Result<bool, QueueError> {
-    // Version 0 of a queue adds nothing, and what the latest adds is still in the table.
-    for version in (*versions.start()).max(1)..*versions.end() {
-        let Some(entry) = entry(lake, version).await? else { break };
-        if let Some(add) = entry.adds.into_iter().next() {
-            return is_gone(lake, add.path).await;
+/// Whether VACUUM has deleted the first file that retention would have expired, or the first that it would have compacted.
+/// What the latest version adds is still in the table, so `versions` ends before it.
+async fn is_first_file_gone(lake: &Lake, versions: Range<u64>, files: &Survey) -> Result<bool, QueueError> {
+    let mut is_first = true;
+    // Version 0 of a queue adds nothing.
+    for version in versions.start.max(1)..versions.end {
+        let Ok(Some(entry)) = lake.read_backlog_entry(version).await?.parse() else { break };
+        for add in entry.adds {
+            let is_last = !files.has_compacted || add.size <= MAX_COMPACTED_BYTES;
+            if (std::mem::take(&mut is_first) || is_last) && is_gone(lake, add.path).await? {
+                return Ok(true);
+            }
+            if is_last {
+                return Ok(false);
+            }
         }
     }
     Ok(false)
@@ -75,5 +112,5 @@ async fn is_first_file_gone(lake: &Lake, versions: RangeInclusive<u64>) -> Resul
 
 async fn is_gone(lake: &Lake, path: String) -> Result<bool, QueueError> {
     let Ok(key) = lake.data_key(&path) else { return Ok(false) };
-    Ok(lake.written_ms(&key).await?.is_none())
+    Ok(lake.written_ms(&key).await?.is_none() && lake.written_ms(&key).await?.is_none())
 }

@@ -5,6 +5,10 @@ use std::collections::HashSet;
 use std::error::Error;
 use std::sync::Arc;
 
+use arrow_array::cast::AsArray;
+use arrow_array::types::Int64Type;
+use arrow_array::{Array, RecordBatch};
+use delta_kernel::Snapshot;
 use delta_kernel::arrow::json::LineDelimitedWriter;
 use delta_kernel::engine::arrow_data::EngineDataArrowExt;
 use delta_kernel::schema::{DataType, MapType, StructField, StructType};
@@ -13,14 +17,21 @@ use serde_json::{Deserializer, Value};
 use tokio::task::spawn_blocking;
 
 use super::access::deletion_vectors;
-use super::open::snapshot;
+use super::open::{Opened, snapshot};
+use super::ownership::is_data_file;
 use crate::error::QueueError;
 use crate::log::entry::{Add, AddLine};
 use crate::log::kernel::engine;
 use crate::log::lake::Lake;
+use crate::storage::RequestFailed;
 
 /// The files of a version, the oldest first. Subscriptions save indexes into this list, so its order must never change.
 pub(crate) async fn live_files(lake: &Lake, version: u64) -> Result<Vec<Add>, QueueError> {
+    Ok(timed_live_files(lake, version).await?.into_iter().map(|(_, add)| add).collect())
+}
+
+/// The same, each with its modification time in Unix milliseconds. For a producer's file, that is the time of its commit.
+pub(crate) async fn timed_live_files(lake: &Lake, version: u64) -> Result<Vec<(i64, Add)>, QueueError> {
     let what = || format!("reading version {version} of {}", lake.describe());
     let place = lake.clone();
     let read = lake.store().unless_stalled(what, spawn_blocking(move || read(&place, version))).await;
@@ -39,7 +50,7 @@ pub(crate) async fn live_files(lake: &Lake, version: u64) -> Result<Vec<Add>, Qu
     // Compacted files, which have no origin, hold older rows than the batches that are left.
     let key = |(ms, add): &(i64, Add)| (add.origin.is_some(), *ms, add.origin.map(|origin| origin.first_seq));
     files.sort_by(|a, b| (key(a), &a.1.path).cmp(&(key(b), &b.1.path)));
-    Ok(files.into_iter().map(|(_, add)| add).collect())
+    Ok(files)
 }
 
 /// Each file with its modification time. Blocks the thread.
@@ -67,6 +78,75 @@ fn read(lake: &Lake, version: u64) -> Result<Vec<(i64, Add)>, Box<dyn Error + Se
         }
     }
     Ok(files)
+}
+
+/// What kinds of data files a table has.
+#[derive(Debug, Default)]
+pub(crate) struct Survey {
+    /// Whether another client wrote one.
+    pub has_foreign: bool,
+    /// Whether one isn't a producer's batch.
+    pub has_compacted: bool,
+    /// The earliest modification time, in Unix milliseconds.
+    pub oldest_ms: Option<i64>,
+}
+
+/// Looks at each data file of an opened table but those at the paths `except`, without holding their list. Finds none if the
+/// kernel can't read them.
+pub(crate) async fn survey(
+    lake: &Lake,
+    table: &Opened,
+    except: HashSet<String>,
+) -> Result<Survey, QueueError> {
+    let Some(snapshot) = table.snapshot.clone() else { return Ok(Survey::default()) };
+    let what = || format!("reading version {} of {}", table.version, lake.describe());
+    let place = lake.clone();
+    let read = spawn_blocking(move || read_survey(&place, &snapshot, except));
+    match lake.store().unless_stalled(what, read).await.map_err(|outage| lake.stalled(what(), outage))?? {
+        Err(error) if RequestFailed::among_causes(&error).is_some() => Err(lake.failed(what(), &error)),
+        read => Ok(read.unwrap_or_default()),
+    }
+}
+
+/// Blocks the thread.
+fn read_survey(
+    lake: &Lake,
+    snapshot: &Snapshot,
+    mut removed: HashSet<String>,
+) -> delta_kernel::DeltaResult<Survey> {
+    let mut survey = Survey::default();
+    // The newest actions come first.
+    for batch in snapshot.log_segment().read_actions(&engine(lake), Arc::new(actions()))? {
+        let batch = batch?;
+        let (is_of_entries, actions) = (batch.is_log_batch, batch.actions.try_into_record_batch()?);
+        // What a checkpoint adds, it doesn't remove.
+        if is_of_entries {
+            removed.extend(paths(&actions, "remove").map(|(_, path)| path.to_owned()));
+        }
+        let times = field(&actions, "add", "modificationTime")
+            .and_then(|times| times.as_primitive_opt::<Int64Type>());
+        let tags = field(&actions, "add", "tags").and_then(|tags| tags.as_map_opt());
+        for (row, path) in paths(&actions, "add").filter(|(_, path)| !removed.contains(*path)) {
+            survey.has_foreign |= !is_data_file(path);
+            survey.has_compacted |= tags.is_none_or(|tags| tags.is_null(row) || tags.value_length(row) == 0);
+            survey.oldest_ms = survey.oldest_ms.into_iter().chain(times.map(|times| times.value(row))).min();
+        }
+    }
+    Ok(survey)
+}
+
+fn field<'a>(actions: &'a RecordBatch, action: &str, name: &str) -> Option<&'a dyn Array> {
+    Some(actions.column_by_name(action)?.as_struct_opt()?.column_by_name(name)?.as_ref())
+}
+
+/// The rows that have this action, with its path.
+fn paths<'a>(actions: &'a RecordBatch, action: &str) -> impl Iterator<Item = (usize, &'a str)> + use<'a> {
+    let rows = actions.column_by_name(action);
+    let paths = field(actions, action, "path").and_then(|paths| paths.as_string_opt::<i32>());
+    let paths = paths.into_iter().flatten().enumerate();
+    paths.filter_map(move |(row, path)| {
+        Some((row, path.filter(|_| rows.is_some_and(|rows| rows.is_valid(row)))?))
+    })
 }
 
 /// The fields of `add` and `remove` that are read.

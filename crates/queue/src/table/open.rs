@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use delta_kernel::{DeltaResult, Snapshot, SnapshotRef};
-use futures::{StreamExt, stream};
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 
@@ -13,6 +12,7 @@ use super::create::create_if_absent;
 use super::ownership::{check_writable, refuse_while_deleting};
 use crate::data::columns::OptionalColumn;
 use crate::error::QueueError;
+use crate::log::entries::Entries;
 use crate::log::entry::{Entry, Metadata, Protocol, through_json};
 use crate::log::kernel::engine;
 use crate::log::lake::Lake;
@@ -26,6 +26,8 @@ pub(crate) struct Opened {
     pub metadata: Metadata,
     pub asked: Instant,
     pub took: Duration,
+    /// `None` if the kernel couldn't open it.
+    pub snapshot: Option<SnapshotRef>,
 }
 
 /// Opens a table for appending, and creates it if it doesn't exist. Fails if we may not write to it, or if it lacks one of
@@ -58,12 +60,12 @@ pub(crate) async fn open(lake: &Lake) -> Result<Opened, QueueError> {
     if latest.as_ref().is_err_and(QueueError::is_of_a_broken_table) {
         refuse_while_deleting(lake, "open").await?;
     }
-    let (version, protocol, metadata) = latest?;
+    let (version, protocol, metadata, snapshot) = latest?;
     lake.found_table(&metadata.id, is_created_by_s3mq(&metadata), version)?;
-    Ok(Opened { version, protocol, metadata, asked, took: asked.elapsed() })
+    Ok(Opened { version, protocol, metadata, asked, took: asked.elapsed(), snapshot })
 }
 
-type Latest = (u64, Protocol, Metadata);
+type Latest = (u64, Protocol, Metadata, Option<SnapshotRef>);
 
 async fn latest(lake: &Lake) -> Result<Latest, QueueError> {
     let place = lake.clone();
@@ -75,7 +77,7 @@ async fn latest(lake: &Lake) -> Result<Latest, QueueError> {
     })?;
     let (protocol, metadata) =
         protocol_and_metadata(&snapshot).map_err(|error| lake.cannot("open", error.to_string()))?;
-    Ok((snapshot.version(), protocol, metadata))
+    Ok((snapshot.version(), protocol, metadata, Some(snapshot)))
 }
 
 pub(crate) fn protocol_and_metadata(snapshot: &Snapshot) -> serde_json::Result<(Protocol, Metadata)> {
@@ -114,40 +116,43 @@ fn build(lake: &Lake, version: Option<u64>) -> DeltaResult<SnapshotRef> {
     builder.build(&engine(lake))
 }
 
-const AT_ONCE: usize = 64;
-
 /// Reads all log entries for the latest protocol and metadata. Fails if an entry is missing. `problem` is the kernel's
 /// error.
 async fn replay(lake: &Lake, problem: String) -> Result<Latest, QueueError> {
     let failed = |detail: String| lake.cannot("open", detail);
     let versions = lake.list_versions(None, usize::MAX).await?;
-    if versions.is_empty() {
-        return Err(failed(problem));
-    }
+    let Some((&first, &last)) = versions.first().zip(versions.last()) else { return Err(failed(problem)) };
+    let first = lake.first_of_run(first).await?;
     let gap_before = |next: u64, from: u64| QueueError::Gap { missing: from..=next - 1, next };
-    if versions[0] > 0 {
+    if first > 0 {
         // A cleaned log has a checkpoint for the missing entries, even if it can't be read. Without one, the log has a gap.
-        let gap = gap_before(versions[0], 0);
+        let gap = gap_before(first, 0);
         return Err(match lake.list_checkpoints(None).await {
             Ok(none) if none.is_empty() => gap,
             _ => failed(format!("{problem}; {gap}")),
         });
     }
-    if let Some(gap) = versions.windows(2).find(|pair| pair[0] + 1 < pair[1]) {
-        return Err(gap_before(gap[1], gap[0] + 1));
+    for gap in versions.windows(2).filter(|pair| pair[0] + 1 < pair[1]) {
+        // The listing may lack versions that exist.
+        let mut missing = gap[0] + 1;
+        while missing < gap[1] && lake.read_entry(missing).await?.is_some() {
+            missing += 1;
+        }
+        if missing < gap[1] {
+            return Err(gap_before(lake.first_of_run(gap[1]).await?.max(missing + 1), missing));
+        }
     }
-    let (count, mut version) = (versions.len(), 0);
     let (mut protocol, mut metadata) = (None, None);
-    let read = |version| async move { (version, lake.read_listed_entry(version).await) };
-    let mut entries = stream::iter(versions).map(read).buffered(AT_ONCE);
-    while let Some((read, bytes)) = entries.next().await {
-        version = read;
-        let bytes = bytes?.ok_or_else(|| failed(problem.clone()))?;
+    let mut entries = Entries::new(lake, 0..=last);
+    while let Some(read) = entries.next().await? {
+        let version = read.version;
+        let bytes = if read.bytes.is_some() { read.bytes } else { lake.read_listed_entry(version).await? };
+        let bytes = bytes.ok_or_else(|| failed(problem.clone()))?;
         let entry = Entry::parse(&bytes).map_err(|detail| QueueError::BadEntry { version, detail })?;
         protocol = entry.protocol.or(protocol);
         metadata = entry.metadata.or(metadata);
     }
     let (protocol, metadata) = protocol.zip(metadata).ok_or_else(|| failed(problem.clone()))?;
-    tracing::warn!("{}: {problem}; all {count} entries of its log were read instead", lake.describe());
-    Ok((version, protocol, metadata))
+    tracing::warn!("{}: {problem}; all {} entries of its log were read instead", lake.describe(), last + 1);
+    Ok((last, protocol, metadata, None))
 }

@@ -566,7 +566,8 @@ async fn a_checkpointed_table_goes_on_after_its_log_was_cleaned(store: &TestStor
     }
     // Without the checkpoint nobody could tell the table's schema any more.
     let mut consumer = Consumer::open(&lake, options()).await.unwrap();
-    assert_eq!((consumer.first_version(), consumer.missing_history()), (5, Some(0..=4)));
+    // The rows of the cleaned versions are still in the table.
+    assert_eq!((consumer.snapshot(), consumer.missing_history()), (consumer.latest(), None));
     let second = send(&lake, 2, 3).await;
     loop {
         match next(&mut consumer).await.unwrap() {
