@@ -133,8 +133,11 @@ enum Next {
     Fetching(JoinHandle<Result<Fetched, QueueError>>),
 }
 
-/// The most items that are queued for delivery. [`Bounds`] limits their messages and bytes.
-const MOST_AHEAD: usize = 256;
+/// The most items that are queued for delivery. [`Bounds`] limits their messages and bytes. They are many more than the GETs
+/// in flight, so that one slow answer doesn't hold up the rest.
+const MOST_AHEAD: usize = 1024;
+/// The files of a version beyond this many are fetched like a backlog, as are those of a snapshot.
+const MANY_FILES: u32 = 64;
 
 impl Consumer {
     /// Opens the queue. The table need not exist yet: its first message is then waited for. Fails if the store fails, the
@@ -225,6 +228,7 @@ impl Consumer {
             coming: sender,
         };
         if let Some(opened) = &opened {
+            follower.tail.read_ahead(keeping, opened.version);
             follower.use_schema(&opened.metadata);
         }
         let follower = JoinSet::from_iter([follower.run(snapshot)]);
@@ -451,6 +455,7 @@ impl Follower {
                 layout: self.layout.clone(),
                 commit_sent_us,
                 discovered_us,
+                is_backlog: self.tail.is_behind() || file >= MANY_FILES,
                 room,
                 prefetched: self.tail.prefetched(&add.path),
                 add,

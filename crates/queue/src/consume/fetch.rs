@@ -35,6 +35,8 @@ pub(crate) struct Fetch {
     pub next: Position,
     pub commit_sent_us: Option<i64>,
     pub discovered_us: i64,
+    /// Whether it is one of many that are fetched at once.
+    pub is_backlog: bool,
     pub add: Add,
     pub prefetched: Option<Prefetched>,
     /// The columns to read.
@@ -137,6 +139,7 @@ impl Fetch {
         // A GET that was sent before the commit may have found nothing, or a part of the file.
         let file = match OptionFuture::from(self.prefetched.take()).await.flatten() {
             Some(file) if file.len() as u64 == self.add.size => Some(file),
+            _ if self.is_backlog => self.lake.read_backlog_file(key, self.add.size).await?,
             _ => self.lake.read_data_file(key, self.add.size).await?,
         };
         let Some(file) = file else {

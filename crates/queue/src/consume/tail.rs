@@ -1,18 +1,21 @@
 //! Follows the log with one GET per version. If an entry isn't there, there is nothing new. While nothing comes, an
 //! occasional check distinguishes an idle table from a gap, a log that was cleaned and another log in its place. A message
 //! may be late, never skipped.
+//!
+//! A consumer that is behind reads ahead (`log::backlog`). The schedule of the polls only hears that those versions passed.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::consumer::ConsumerOptions;
 use super::discovery::{Asked, Prefetched, Schedule};
 use crate::error::QueueError;
+use crate::log::backlog::{Backlog, MIN_BACKLOG};
 use crate::log::entry::Entry;
 use crate::log::lake::Lake;
 use crate::table::access::{Access, deletion_vectors, is_created_by_s3mq};
@@ -31,6 +34,12 @@ pub(crate) struct Tail {
     /// When the last entry was read, or the table opened.
     read_at: Instant,
     schedule: Schedule,
+    /// `None` at the end of the log.
+    backlog: Option<Backlog>,
+    /// When the store last showed that what was read ahead is still in the log.
+    confirmed_at: Instant,
+    /// Versions in a row that were there at once, without a wait or a miss.
+    found_at_once: u64,
     /// How long to wait for a new entry before the log is checked.
     idle_after: Duration,
     check_at: Instant,
@@ -91,6 +100,9 @@ impl Tail {
             next,
             read: None,
             read_at: Instant::now(),
+            backlog: None,
+            confirmed_at: Instant::now(),
+            found_at_once: 0,
             idle_after,
             check_at: Instant::now() + idle_after,
             probed: 0,
@@ -100,11 +112,31 @@ impl Tail {
         }
     }
 
+    /// Reads ahead up to `latest`, a version that exists.
+    pub(crate) fn read_ahead(&mut self, lake: &Lake, latest: u64) {
+        if latest.saturating_sub(self.next) >= MIN_BACKLOG {
+            self.backlog = Some(Backlog::of(lake, self.next..latest + 1));
+        }
+    }
+
+    /// Whether the last version was read ahead.
+    pub(crate) fn is_behind(&self) -> bool {
+        self.backlog.is_some()
+    }
+
     /// Waits for the next version, and returns it with its entry. Returns `None` if `asked` was notified and the log has
     /// nothing more.
     pub(crate) async fn next(&mut self) -> Result<Option<(u64, Entry)>, QueueError> {
+        if let Some(bytes) = self.next_of_backlog().await? {
+            let (version, entry) = self.found(self.next, bytes).await?;
+            self.schedule.passed(version, &entry);
+            return Ok(Some((version, entry)));
+        }
+        self.backlog = None;
         loop {
-            if !self.is_asked {
+            self.is_asked = self.is_asked || self.asked.notified().now_or_never().is_some();
+            if !self.is_asked && self.schedule.until_due(self.next).now_or_never().is_none() {
+                self.found_at_once = 0;
                 tokio::select! {
                     () = self.schedule.until_due(self.next) => {}
                     () = self.asked.notified() => self.is_asked = true,
@@ -119,9 +151,11 @@ impl Tail {
             if let Some(bytes) = answer {
                 let (version, entry) = self.found(version, bytes).await?;
                 self.schedule.hit(version, &entry, asked, was_overtaken);
+                self.found_at_once += 1;
                 return Ok(Some((version, entry)));
             }
             self.schedule.miss(version, asked);
+            self.found_at_once = 0;
             if self.is_asked || Instant::now() >= self.check_at {
                 match self.look_beyond().await? {
                     Beyond::Awaited(bytes) => {
@@ -137,6 +171,26 @@ impl Tail {
                 }
             }
         }
+    }
+
+    /// The next entry if the consumer is behind.
+    async fn next_of_backlog(&mut self) -> Result<Option<Bytes>, QueueError> {
+        if self.found_at_once >= MIN_BACKLOG {
+            (self.backlog, self.found_at_once) = (Some(Backlog::from(&self.lake, self.next)), 0);
+        }
+        let Some(backlog) = &mut self.backlog else { return Ok(None) };
+        let (bytes, asked) = match backlog.next().await {
+            Ok(Some(read)) => read,
+            Ok(None) => return Ok(None),
+            Err(error) => return Err(self.what_is_lost(self.next, error).await),
+        };
+        // While it waited, the log may have been cleaned or replaced. That is to be reported, and not each data file as lost.
+        // A cleanup begins with the oldest entries, so this one answers for the rest.
+        if asked.max(self.confirmed_at).elapsed() > TIP_MAY_BE_STALE {
+            self.confirmed_at = Instant::now();
+            return Ok(self.lake.read_entry(self.next).await.ok().flatten().filter(|now| *now == bytes));
+        }
+        Ok(Some(bytes))
     }
 
     /// The GET of a data file that the last entry adds at `path`, if it was sent early.
@@ -213,6 +267,9 @@ impl Tail {
             found = self.lake.list_versions(from.checked_sub(1), 3).await?;
         }
         if let Some(known) = known.filter(|known| found.iter().all(|&version| version < awaited.min(*known)))
+            // The listing may lack it.
+            && self.lake.read_entry(known).await?.is_none()
+            && self.lake.list_versions(from.checked_sub(1), 3).await?.iter().all(|&version| version < awaited.min(known))
         {
             return Err(self.lake.made_anew(known));
         }
@@ -236,9 +293,13 @@ impl Tail {
         let most = if self.lake.store().lists_in_order() { 1 } else { usize::MAX };
         let listed = self.lake.list_versions(None, most).await?;
         let later = listed.iter().copied().find(|&version| version > awaited).unwrap_or(later).min(later);
+        let later = self.lake.first_of_run(later).await?;
+        if later <= awaited {
+            return Ok(Beyond::Late);
+        }
         match listed.first() {
             Some(&oldest) if oldest > awaited => {
-                Err(QueueError::CleanedAway { gone: awaited..=oldest - 1, oldest })
+                Err(QueueError::CleanedAway { gone: awaited..=later - 1, oldest: later })
             }
             _ => Err(QueueError::Gap { missing: awaited..=later - 1, next: later }),
         }

@@ -1,6 +1,7 @@
 //! Exactly once in spite of everything that a store may do to a request: the faults of the embedded server, and
 //! an account of every message that was sent through them.
 
+mod catch_up;
 mod discovery;
 mod reads;
 
