@@ -57,6 +57,7 @@ pub use consume::consumer::{Consumer, ConsumerOptions, Start};
 pub use consume::discovery::Poll;
 pub use consume::position::Position;
 pub use consume::received::{BatchPart, LostFile, Received, ReceivedBatch};
+pub use consume::start_at::{BeforeOldest, ParseStartError, ResolvedStart, StartAt};
 pub use consume::tail::IDLE_LIST_INTERVAL;
 pub use data::batch::Batch;
 pub use data::columns::OptionalColumn;

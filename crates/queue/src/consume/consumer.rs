@@ -25,7 +25,7 @@ use crate::error::QueueError;
 use crate::log::entry::{Add, EndOfStream, Entry, Metadata};
 use crate::log::lake::Lake;
 use crate::table::access::Access;
-use crate::table::live_files::live_files;
+use crate::table::live_files::timed_live_files;
 use crate::table::open::open;
 use crate::table::schema::layout;
 use s3mq_clock::Anchor;
@@ -379,7 +379,7 @@ impl Follower {
     async fn run(mut self, snapshot: Option<(u64, History)>) {
         if let Some((version, history)) = snapshot {
             // If this can't be sent, nor can what follows. Nothing is delivered after an error.
-            let _ = match live_files(&self.lake, version).await {
+            let _ = match timed_live_files(&self.lake, version).await {
                 Ok(files) => self.dispatch_snapshot(version, files, history.ends).await,
                 Err(error) => self.coming.send(Next::Ready(Err(error))).await,
             };
@@ -412,15 +412,20 @@ impl Follower {
         self.coming.send(Next::Ready(Ok(followed))).await
     }
 
-    async fn dispatch_snapshot(&mut self, version: u64, mut files: Vec<Add>, ends: Vec<EndOfStream>) -> Sent {
+    async fn dispatch_snapshot(
+        &mut self,
+        version: u64,
+        files: Vec<(i64, Add)>,
+        ends: Vec<EndOfStream>,
+    ) -> Sent {
         tracing::info!(
             "{}: beginning with the {} data files of version {version}",
             self.lake.describe(),
             files.len()
         );
         // Compacted files don't say whose messages they hold, so the numbers of the others would seem to have gaps.
-        files.iter_mut().for_each(|file| file.origin = None);
-        self.fetch(Position::of_snapshot(version), files, None).await?;
+        let files = files.into_iter().map(|(ms, add)| (add.origin.map(|_| ms), Add { origin: None, ..add }));
+        self.fetch(Position::of_snapshot(version), files.collect(), None).await?;
         self.finish(version, ends).await
     }
 
@@ -428,7 +433,8 @@ impl Follower {
         if let Some(metadata) = entry.metadata.as_ref().filter(|_| Some(version) > self.latest) {
             self.use_schema(metadata);
         }
-        self.fetch(Position::of_version(version), entry.adds, entry.commit_sent_us).await?;
+        let files = entry.adds.into_iter().map(|add| (entry.committed_ms, add)).collect();
+        self.fetch(Position::of_version(version), files, entry.commit_sent_us).await?;
         self.finish(version, entry.end.map(|end| EndOfStream { version, ..end })).await
     }
 
@@ -440,7 +446,7 @@ impl Follower {
         commit_sent_us: Option<i64>,
     ) -> Sent {
         let discovered_us = self.anchor.now_us();
-        for (file, add) in (first.file..).zip(files) {
+        for (file, (committed_ms, add)) in (first.file..).zip(files) {
             let next = Position { file, ..first };
             if self.selection.as_ref().is_some_and(|selection| !(selection.wants)(next)) {
                 continue;
@@ -454,6 +460,7 @@ impl Follower {
                 next,
                 layout: self.layout.clone(),
                 commit_sent_us,
+                committed_ms,
                 discovered_us,
                 is_backlog: self.tail.is_behind() || file >= MANY_FILES,
                 room,

@@ -34,6 +34,7 @@ pub(crate) struct Fetch {
     /// The position of the message that is delivered next.
     pub next: Position,
     pub commit_sent_us: Option<i64>,
+    pub committed_ms: Option<i64>,
     pub discovered_us: i64,
     /// Whether it is one of many that are fetched at once.
     pub is_backlog: bool,
@@ -185,6 +186,7 @@ impl Fetch {
             retractions: decoded.retractions,
             nulls: decoded.nulls,
             stamps,
+            committed_ms: self.committed_ms,
             chunks: decoded.chunks.into_iter().collect(),
             numbers: None,
             _in_flight: self.room.in_flight(),

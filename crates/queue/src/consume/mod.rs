@@ -7,4 +7,5 @@ mod history;
 mod inflight;
 pub(crate) mod position;
 pub(crate) mod received;
+pub(crate) mod start_at;
 pub(crate) mod tail;

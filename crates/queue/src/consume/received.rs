@@ -2,11 +2,13 @@
 
 use std::fmt;
 use std::ops::Range;
+use std::time::SystemTime;
 
 use arrow_array::Array;
 
 use super::inflight::InFlight;
 use super::position::Position;
+use super::start_at::system_time;
 use crate::data::parquet_file::Chunk;
 use crate::data::stamps::Stamps;
 use crate::error::shortened;
@@ -38,6 +40,7 @@ pub struct ReceivedBatch {
     pub nulls: u64,
     /// When each stage of the batch ended, if the log says so.
     pub stamps: Option<Stamps>,
+    pub(super) committed_ms: Option<i64>,
     pub(crate) chunks: Chunks,
     /// The index of each message in the original batch; `None` if no messages were left out.
     pub(crate) numbers: Option<Vec<u32>>,
@@ -60,6 +63,12 @@ impl ReceivedBatch {
         self.part(0..self.len()).messages()
     }
 
+    /// When the messages were committed, to the millisecond, by their writer's clock. `None` if the log doesn't say, as for
+    /// compacted files in a snapshot.
+    pub fn commit_time(&self) -> Option<SystemTime> {
+        self.committed_ms.and_then(system_time)
+    }
+
     /// A batch of these chunks of a data file, whose first message is at `position`.
     pub(crate) fn of_chunks(position: Position, chunks: Vec<Chunk>) -> Self {
         Self {
@@ -69,6 +78,7 @@ impl ReceivedBatch {
             retractions: 0,
             nulls: 0,
             stamps: None,
+            committed_ms: None,
             chunks: chunks.into_iter().collect(),
             numbers: None,
             _in_flight: InFlight::default(),

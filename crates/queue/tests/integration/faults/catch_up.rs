@@ -1,6 +1,6 @@
 //! Consumers and producers that are far behind.
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use object_store::ObjectStoreExt;
 use s3mq_queue::storage::Purpose::{CommitGetHit, CommitGetMiss, DataGet};
@@ -36,6 +36,7 @@ async fn take(consumer: &mut Consumer, numbers: std::ops::Range<u64>) {
     for number in numbers {
         let Received::Batch(batch) = next(consumer).await.unwrap() else { panic!("{number} is no batch") };
         assert_eq!(batch.messages().collect::<Vec<_>>(), [number.to_string().as_bytes()]);
+        assert!(batch.commit_time() > Some(UNIX_EPOCH));
     }
 }
 
