@@ -23,29 +23,31 @@ const MAX_COMPACTED_BYTES: u64 = 4 << 20;
 pub(super) struct History {
     /// Streams that ended. A snapshot doesn't have these.
     pub ends: Vec<EndOfStream>,
+    /// Files that they add and don't remove.
+    added: HashSet<String>,
     /// Files that a replay would fetch and VACUUM may have deleted.
     removed: Vec<String>,
     has_deletion_vectors: bool,
     /// Whether another client has compacted files that these entries don't add.
-    has_older_rows: bool,
+    has_compacted_older: bool,
 }
 
 impl History {
     /// Reads up to the first entry that is missing or broken.
     pub(super) async fn read(lake: &Lake, versions: RangeInclusive<u64>) -> Result<Self, QueueError> {
-        let (mut history, mut added) = (Self::default(), HashSet::new());
+        let mut history = Self::default();
         let mut entries = Entries::new(lake, versions);
         while let Some(read) = entries.next().await? {
             let Ok(Some(entry)) = read.parse() else { break };
             history.ends.extend(entry.end.map(|end| EndOfStream { version: read.version, ..end }));
             for path in &entry.removes {
-                match added.take(path) {
+                match history.added.take(path) {
                     Some(path) => history.removed.push(path),
-                    None => history.has_older_rows |= entry.commit_id.is_none() && !entry.removes_rows,
+                    None => history.has_compacted_older |= entry.commit_id.is_none() && !entry.removes_rows,
                 }
             }
             history.has_deletion_vectors |= entry.has_deletion_vectors;
-            added.extend(entry.adds.into_iter().map(|add| add.path));
+            history.added.extend(entry.adds.into_iter().map(|add| add.path));
         }
         Ok(history)
     }
@@ -56,24 +58,29 @@ impl History {
         oldest: u64,
         table: &Opened,
     ) -> Result<Option<Self>, QueueError> {
-        // Other writers clean their log and keep the rows.
-        let mut is_cut = oldest > 0;
+        let is_ours = is_created_by_s3mq(&table.metadata);
+        let mut old = Vec::new();
         // A queue's log is long, and retention keeps the files of all its entries. So it is read twice only if the table's
         // files show that another client may have been at work.
-        if is_created_by_s3mq(&table.metadata) {
-            let first = if is_cut { first_commit(lake, oldest).await? } else { None };
-            let (began_ms, adds) = first.unwrap_or((i64::MIN, Vec::new()));
-            let files = survey(lake, table, adds.into_iter().map(|add| add.path).collect()).await?;
-            // Retention expires messages before it cleans their entries.
-            is_cut = files.oldest_ms.is_some_and(|oldest_ms| oldest_ms <= began_ms);
+        if is_ours {
+            let first = if oldest > 0 { first_commit(lake, oldest).await? } else { None };
+            let (began_ms, adds) = first.unzip();
+            let mut files = survey(lake, table, began_ms).await?;
+            // Retention expires messages before it cleans their entries, so it leaves no file that is older than the log.
+            old = std::mem::take(&mut files.old);
+            old.retain(|path| adds.iter().flatten().all(|add| add.path != *path));
             // If a request fails here, the replay meets it too, and says what is undelivered.
             let is_vacuumed = is_first_file_gone(lake, oldest..table.version, &files);
-            if !is_cut && !files.has_foreign && !is_vacuumed.await.unwrap_or(false) {
+            if old.is_empty() && !files.has_foreign && !is_vacuumed.await.unwrap_or(false) {
                 return Ok(None);
             }
         }
         let mut history = Self::read(lake, oldest..=table.version).await?;
-        is_cut |= oldest > 0 && history.has_older_rows;
+        // A file may only seem old, by its writer's clock.
+        let added = std::mem::take(&mut history.added);
+        let has_older_rows = history.has_compacted_older || old.iter().any(|path| !added.contains(path));
+        // Other writers clean their log and keep the rows.
+        let is_cut = oldest > 0 && (!is_ours || has_older_rows);
         let removed = stream::iter(std::mem::take(&mut history.removed));
         let is_vacuumed =
             removed.map(|path| is_gone(lake, path)).buffered(HEADS_AT_ONCE).try_any(future::ready);

@@ -259,7 +259,7 @@ pub(crate) fn split_uri(path: &str) -> Option<(&str, &str)> {
     })
 }
 
-fn decode_path(path: &str) -> Result<String, String> {
+pub(crate) fn decode_path(path: &str) -> Result<String, String> {
     let decoded =
         percent_decode_str(path).decode_utf8().map_err(|_| format!("the path `{path}` is not UTF-8"))?;
     // An encoded colon is part of a file name. After decoding, a leading `./` keeps the path from being read as a URI

@@ -20,7 +20,7 @@ use super::access::deletion_vectors;
 use super::open::{Opened, snapshot};
 use super::ownership::is_data_file;
 use crate::error::QueueError;
-use crate::log::entry::{Add, AddLine};
+use crate::log::entry::{Add, AddLine, decode_path};
 use crate::log::kernel::engine;
 use crate::log::lake::Lake;
 use crate::storage::RequestFailed;
@@ -87,21 +87,17 @@ pub(crate) struct Survey {
     pub has_foreign: bool,
     /// Whether one isn't a producer's batch.
     pub has_compacted: bool,
-    /// The earliest modification time, in Unix milliseconds.
-    pub oldest_ms: Option<i64>,
+    /// The paths of those that are no younger than the given time, decoded like [`Add::path`].
+    pub old: Vec<String>,
 }
 
-/// Looks at each data file of an opened table but those at the paths `except`, without holding their list. Finds none if the
-/// kernel can't read them.
-pub(crate) async fn survey(
-    lake: &Lake,
-    table: &Opened,
-    except: HashSet<String>,
-) -> Result<Survey, QueueError> {
+/// Looks at each data file of an opened table, without holding their list. `old_ms` is in Unix milliseconds. Finds none if
+/// the kernel can't read them.
+pub(crate) async fn survey(lake: &Lake, table: &Opened, old_ms: Option<i64>) -> Result<Survey, QueueError> {
     let Some(snapshot) = table.snapshot.clone() else { return Ok(Survey::default()) };
     let what = || format!("reading version {} of {}", table.version, lake.describe());
     let place = lake.clone();
-    let read = spawn_blocking(move || read_survey(&place, &snapshot, except));
+    let read = spawn_blocking(move || read_survey(&place, &snapshot, old_ms));
     match lake.store().unless_stalled(what, read).await.map_err(|outage| lake.stalled(what(), outage))?? {
         Err(error) if RequestFailed::among_causes(&error).is_some() => Err(lake.failed(what(), &error)),
         read => Ok(read.unwrap_or_default()),
@@ -109,12 +105,8 @@ pub(crate) async fn survey(
 }
 
 /// Blocks the thread.
-fn read_survey(
-    lake: &Lake,
-    snapshot: &Snapshot,
-    mut removed: HashSet<String>,
-) -> delta_kernel::DeltaResult<Survey> {
-    let mut survey = Survey::default();
+fn read_survey(lake: &Lake, snapshot: &Snapshot, old_ms: Option<i64>) -> delta_kernel::DeltaResult<Survey> {
+    let (mut survey, mut removed) = (Survey::default(), HashSet::new());
     // The newest actions come first.
     for batch in snapshot.log_segment().read_actions(&engine(lake), Arc::new(actions()))? {
         let batch = batch?;
@@ -129,7 +121,9 @@ fn read_survey(
         for (row, path) in paths(&actions, "add").filter(|(_, path)| !removed.contains(*path)) {
             survey.has_foreign |= !is_data_file(path);
             survey.has_compacted |= tags.is_none_or(|tags| tags.is_null(row) || tags.value_length(row) == 0);
-            survey.oldest_ms = survey.oldest_ms.into_iter().chain(times.map(|times| times.value(row))).min();
+            if times.is_some_and(|times| Some(times.value(row)) <= old_ms) {
+                survey.old.extend(decode_path(path).ok());
+            }
         }
     }
     Ok(survey)
