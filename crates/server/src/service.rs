@@ -16,7 +16,7 @@ use super::blob::{Attributes, now};
 use super::budget::Piece;
 use super::credentials::{Credentials, KnownKeys};
 use super::directory::{self, SessionCheck, Sessions, is_directory};
-use super::faults::IgnoreCondition;
+use super::faults::{IgnoreCondition, RacyCondition};
 use super::listing::{Page, Position, Query, is_url, max_keys, page, rows, shown};
 use super::multipart::{MAX_PARTS, Upload, UploadedPart, Uploads, chosen};
 use super::objects::{ReadConditions, condition, etag, only_version, receive, too_large, unreadable};
@@ -241,15 +241,20 @@ impl S3 for Service {
         if ignores_conditions(&request) {
             (request.input.if_match, request.input.if_none_match) = (None, None);
         }
-        let input = request.input;
+        let (input, race) = (request.input, request.extensions.get::<RacyCondition>().copied());
         if input.write_offset_bytes.is_some() || input.sse_customer_key.is_some() {
             return Err(s3_error!(NotImplemented, "Appending and encryption are not implemented."));
         }
         let attributes = attributes!(input);
         let body =
             receive(input.body, input.content_length, self.max_object_bytes, &self.store.budget).await?;
-        let conditions = Conditions { if_match: input.if_match, if_none_match: input.if_none_match };
+        let is_conditional = input.if_match.is_some() || input.if_none_match.is_some();
+        let mut conditions = Conditions { if_match: input.if_match, if_none_match: input.if_none_match };
         let (bucket, key) = (input.bucket, input.key);
+        if let Some(RacyCondition(gap)) = race.filter(|_| is_conditional) {
+            std::mem::take(&mut conditions).check(self.store.bucket(&bucket)?.object(&key).as_deref())?;
+            tokio::time::sleep(gap).await;
+        }
         let about =
             self.write(move |store| store.put(&bucket, &key, &conditions, attributes, vec![body])).await?;
         Ok(S3Response::new(PutObjectOutput { e_tag: Some(etag(&about)), ..PutObjectOutput::default() }))

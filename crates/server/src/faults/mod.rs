@@ -3,6 +3,7 @@
 //! and after the request is served.
 
 mod bodies;
+mod listings;
 mod plan;
 mod rules;
 #[cfg(test)]
@@ -26,6 +27,7 @@ use tokio::sync::Notify;
 use super::refusal::Refusal;
 pub(super) use bodies::length;
 use bodies::{Bandwidth, cut, exchange, paced};
+use listings::Writes;
 use plan::{Asked, Hit};
 use rules::Action;
 use s3mq_clock::{Timer, monotonic_ns};
@@ -33,6 +35,10 @@ use s3mq_clock::{Timer, monotonic_ns};
 /// Marks a request whose conditions are ignored.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct IgnoreCondition;
+
+/// Marks a PUT whose conditions are checked this long before it takes effect, and not again.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct RacyCondition(pub(super) Duration);
 
 /// Connects the fault rules with the socket of a request.
 #[derive(Debug, Default)]
@@ -78,6 +84,15 @@ impl Plan {
         for line in &decision.bandwidths {
             request = request.map(|body| paced(body, line.clone()));
         }
+        let noted = self.writes.as_ref().filter(|_| request.method() == Method::PUT);
+        let (key, replaces) = (&asked.key, Writes::replaces(request.headers()));
+        let work = |request| async move {
+            let answer = work(request).await?;
+            if let Some(noted) = noted.filter(|_| answer.status().is_success()) {
+                noted.note(key, replaces);
+            }
+            Ok::<_, HttpError>(answer)
+        };
         let answer = match decision.hit {
             None => work(request).await,
             Some(hit) => self.strike(hit, &asked, request, link, work).await,
@@ -131,6 +146,19 @@ impl Plan {
             Action::IgnoreCondition {} => {
                 request.extensions_mut().insert(IgnoreCondition);
                 work(request).await
+            }
+            Action::RacyCondition { delay_ms } => {
+                request.extensions_mut().insert(RacyCondition(Duration::from_millis(delay_ms.0)));
+                work(request).await
+            }
+            Action::Omit(omission) => {
+                let answer = work(request).await?;
+                let (answer, has_omitted) = omission.apply(answer, hit.nth, self.writes.as_ref()).await?;
+                match has_omitted {
+                    true => self.log(hit, asked),
+                    false => self.withdraw(hit, asked),
+                }
+                Ok(answer)
             }
             action @ (Action::Truncate { .. } | Action::SlowBody { .. } | Action::Hide { .. }) => {
                 let answer = work(request).await?;

@@ -11,7 +11,8 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
 use super::bodies::Bandwidth;
-use super::rules::{Action, Faults, Rule, When, Whole};
+use super::listings::Writes;
+use super::rules::{Action, Faults, Omission, Rule, When, Whole};
 use s3mq_clock::monotonic_ns;
 
 /// How often a rule matched and fired.
@@ -44,6 +45,8 @@ pub(in super::super) struct Plan {
     rules: Vec<Rule>,
     start_ns: u64,
     states: Mutex<Vec<State>>,
+    /// `None` unless a rule asks which keys were overwritten.
+    pub(super) writes: Option<Writes>,
 }
 
 #[derive(Debug)]
@@ -72,7 +75,7 @@ pub(super) struct Decision<'a> {
 #[derive(Clone, Copy)]
 pub(super) struct Hit<'a> {
     index: usize,
-    nth: u64,
+    pub(super) nth: u64,
     pub(super) rule: &'a Rule,
 }
 
@@ -91,7 +94,9 @@ impl Plan {
             },
         };
         let states = (0..).zip(&faults.rules).map(state).collect();
-        Self { start_ns: monotonic_ns(), states: Mutex::new(states), rules: faults.rules }
+        let asks = |rule: &Rule| matches!(rule.action, Action::Omit(Omission { overwritten: true, .. }));
+        let writes = faults.rules.iter().any(asks).then(Writes::default);
+        Self { start_ns: monotonic_ns(), states: Mutex::new(states), writes, rules: faults.rules }
     }
 
     pub(super) fn since_start(&self) -> Duration {
@@ -124,15 +129,14 @@ impl Plan {
                 *state.hidden.entry(asked.key.clone()).or_default() += 1;
             }
             // The other actions are logged once they have an effect, since there may be nothing to change.
-            if !matches!(rule.action, Action::Truncate { .. } | Action::SlowBody { .. } | Action::Hide { .. })
-            {
+            if !rule.action.changes_answer() {
                 self.log(hit, asked);
             }
         }
         decision
     }
 
-    /// Takes back the count of a rule that had no effect on a request: there was nothing to hide, to slow down or to cut.
+    /// Takes back the count of a rule that had no effect on a request: there was nothing to hide, omit, slow down or cut.
     pub(super) fn withdraw(&self, hit: Hit<'_>, asked: &Asked) {
         let state = &mut self.states.lock()[hit.index];
         state.fired -= 1;

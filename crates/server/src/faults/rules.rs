@@ -85,6 +85,29 @@ pub(super) enum Action {
     Hide {
         reads: Whole<1, MAX_BYTES>,
     },
+    Omit(Omission),
+    RacyCondition {
+        delay_ms: Whole<1, MAX_DELAY_MS>,
+    },
+}
+
+impl Action {
+    /// Whether only the store's answer shows if there is anything to change.
+    pub(super) fn changes_answer(&self) -> bool {
+        matches!(self, Self::Truncate { .. } | Self::SlowBody { .. } | Self::Hide { .. } | Self::Omit(_))
+    }
+}
+
+/// Which keys a listing leaves out.
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Omission {
+    pub(super) listed: Option<Pattern>,
+    /// Only keys whose last PUT replaced an object.
+    #[serde(default)]
+    pub(super) overwritten: bool,
+    /// At most this many.
+    pub(super) keys: Option<Whole<1, 1_000>>,
 }
 
 /// A whole number within limits.
@@ -104,14 +127,15 @@ impl<const MIN: u64, const MAX: u64> TryFrom<u64> for Whole<MIN, MAX> {
 type Count = Whole<1, { u64::MAX }>;
 
 /// A pattern in which `*` stands for any number of characters, including none.
-#[derive(Clone, Debug, PartialEq)]
-struct Pattern(Vec<String>);
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(from = "String")]
+pub(super) struct Pattern(Vec<String>);
 
 /// The methods a rule can name. `LIST` is a GET of a bucket, `GET` is one of an object.
 const METHODS: [&str; 6] = ["GET", "HEAD", "PUT", "POST", "DELETE", "LIST"];
 
 /// Each action with the methods that it supports.
-const ACTIONS: [(&str, &[&str]); 11] = [
+const ACTIONS: [(&str, &[&str]); 13] = [
     ("delay", &METHODS),
     ("bandwidth", &METHODS),
     ("status", &METHODS),
@@ -123,6 +147,8 @@ const ACTIONS: [(&str, &[&str]); 11] = [
     ("stall", &METHODS),
     ("ignore-condition", &["PUT", "POST", "DELETE"]),
     ("hide", &["GET", "HEAD"]),
+    ("omit", &["LIST"]),
+    ("racy-condition", &["PUT"]),
 ];
 
 const MATCHER: [&str; 9] =
@@ -181,15 +207,17 @@ impl Faults {
     /// Checks that a proxy can apply these rules in front of another store.
     ///
     /// # Errors
-    /// Names the first rule that ignores conditions. The condition headers are signed, so the store would refuse a request
+    /// Names the first rule that weakens conditions. The condition headers are signed, so the store would refuse a request
     /// without them.
     pub fn check_for_a_proxy(&self) -> Result<(), FaultsError> {
-        let ignores = self.rules.iter().position(|rule| rule.action == Action::IgnoreCondition {});
-        let Some(index) = ignores else { return Ok(()) };
+        let weakens =
+            |rule: &Rule| matches!(rule.action, Action::IgnoreCondition {} | Action::RacyCondition { .. });
+        let Some(index) = self.rules.iter().position(weakens) else { return Ok(()) };
         Err(FaultsError(format!(
-            "rule {} (`{}`): the action `ignore-condition` does not go with --proxy, for the condition is signed",
+            "rule {} (`{}`): the action `{}` does not go with --proxy, for the condition is signed",
             index + 1,
-            self.rules[index].name.escape_debug()
+            self.rules[index].name.escape_debug(),
+            self.rules[index].kind
         )))
     }
 }
@@ -274,7 +302,7 @@ impl Rule {
         if given.next().is_some() {
             return Err("only one of `nth`, `every`, `probability` and `above` can be given".to_owned());
         }
-        let (key, times) = (key.map(|key| Pattern::new(&key)), times.map_or(u64::MAX, |times| times.0));
+        let (key, times) = (key.map(Pattern::from), times.map_or(u64::MAX, |times| times.0));
         let methods = (!is_any).then_some(methods);
         Ok(Self { name, kind, matcher: written, methods, key, after, until, when, times, action })
     }
@@ -313,7 +341,11 @@ fn written_matcher(table: &Table) -> String {
 #[cfg(test)]
 pub(super) fn words() -> impl Iterator<Item = &'static str> {
     let values = ["delay_ms", "bytes_per_second", "status", "code", "bytes", "seconds", "reads"];
-    ACTIONS.map(|(name, _)| name).into_iter().chain(METHODS).chain(values)
+    ACTIONS.map(|(name, _)| name).into_iter().chain(METHODS).chain(values).chain([
+        "listed",
+        "overwritten",
+        "keys",
+    ])
 }
 
 /// The message in every error answer that a rule gives.
@@ -355,12 +387,14 @@ fn usual_code(status: StatusCode) -> &'static str {
     }
 }
 
-impl Pattern {
-    fn new(text: &str) -> Self {
+impl From<String> for Pattern {
+    fn from(text: String) -> Self {
         Self(text.split('*').map(str::to_owned).collect())
     }
+}
 
-    fn matches(&self, text: &str) -> bool {
+impl Pattern {
+    pub(super) fn matches(&self, text: &str) -> bool {
         let (Some((first, rest)), Some(last)) = (self.0.split_first(), self.0.last()) else { return false };
         let Some(mut text) = text.strip_prefix(first.as_str()) else { return false };
         let Some((_, middle)) = rest.split_last() else { return text.is_empty() };

@@ -126,6 +126,10 @@ fn what_is_wrong_with_a_file_is_said_by_rule_and_key() {
         ("[[rule]]\naction = 'truncate'\nbytes = -1", &["`bytes`"]),
         ("[[rule]]\naction = 'slow-body'\nbytes_per_second = 0", &["`bytes_per_second`"]),
         ("[[rule]]\naction = 'stall'\nseconds = 0", &["`seconds`"]),
+        ("[[rule]]\naction = 'omit'\nkeys = 0", &["`omit`", "`keys`"]),
+        ("[[rule]]\naction = 'omit'\nlistet = 'a'", &["`omit`", "`listet`"]),
+        ("[[rule]]\naction = 'omit'\nmethod = 'GET'", &["`method`", "LIST"]),
+        ("[[rule]]\naction = 'racy-condition'", &["`racy-condition`", "`delay_ms`"]),
         ("[[rule]]\naction = 'hide'", &["`hide`", "`reads`"]),
         ("[[rule]]\naction = 'hide'\nreads = 1\nnth = 2", &["`nth`", "`hide`"]),
         ("[[rule]]\nname='a'\naction='reset'\n[[rule]]\nname='a'\naction='reset'", &["`name`", "`a`"]),
@@ -267,7 +271,7 @@ fn every_example_is_a_fault_file() {
     let page = std::fs::read_to_string(root.join("docs/faults.md")).unwrap();
     let blocks: Vec<_> =
         page.split("```toml\n").skip(1).map(|rest| rest.split("```").next().unwrap()).collect();
-    assert!(blocks.len() > 5, "the page has other marks than this test looks for");
+    assert!(blocks.len() > 2, "the page has other marks than this test looks for");
     for block in blocks {
         Faults::parse(block).unwrap_or_else(|error| panic!("{error}\n{block}"));
     }

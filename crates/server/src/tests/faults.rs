@@ -200,6 +200,60 @@ async fn a_condition_can_be_ignored() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_racy_condition_holds_only_against_writes_that_are_over() {
+    let s = with_rules("[[rule]]\naction = 'racy-condition'\ndelay_ms = 100").await;
+    let create = |key: &str| s.sdk.put_object().bucket(BUCKET).key(key).if_none_match("*").send();
+    // On a busy machine, one may be over before the other begins.
+    for attempt in 0.. {
+        assert!(attempt < 100, "never did both win");
+        let key = attempt.to_string();
+        let (one, other) = tokio::join!(create(&key), create(&key));
+        assert_eq!(refusal(&create(&key).await.unwrap_err()), (412, "PreconditionFailed"));
+        if one.is_ok() && other.is_ok() {
+            break;
+        }
+    }
+    let racy = Faults::parse("[[rule]]\naction = 'racy-condition'\ndelay_ms = 1").unwrap();
+    assert!(racy.check_for_a_proxy().unwrap_err().to_string().contains("`racy-condition`"));
+}
+
+/// The keys and common prefixes of a listing.
+async fn listed(s: &TestServer, delimiter: &str) -> String {
+    let list = s.sdk.list_objects_v2().bucket(BUCKET).delimiter(delimiter).send().await.unwrap();
+    let keys = list.contents().iter().filter_map(|object| object.key());
+    let names: Vec<_> = keys.chain(list.common_prefixes().iter().filter_map(|one| one.prefix())).collect();
+    assert_eq!(list.key_count(), Some(names.len() as i32));
+    names.join(" ")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_listing_can_omit_keys_by_a_pattern() {
+    let s = with_rules("[[rule]]\naction = 'omit'\nlisted = 'a&/*'\ntimes = 2").await;
+    s.put("b", "value").await;
+    assert_eq!(listed(&s, "").await, "b", "there is nothing to omit, and that doesn't count");
+    tokio::join!(s.put("a&/1", "value"), s.put("a&/2", "value"));
+    assert_eq!([listed(&s, "").await, listed(&s, "/").await], ["b", "b"]);
+    assert_eq!(listed(&s, "").await, "a&/1 a&/2 b");
+    assert_eq!(counts(&s), [(4, 2)]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn overwritten_keys_take_turns_at_being_omitted_also_by_a_proxy() {
+    let behind = TestServer::in_memory().await;
+    let faults = Some(Faults::parse("[[rule]]\naction = 'omit'\noverwritten = true\nkeys = 1").unwrap());
+    let upstream = behind.server.endpoint().parse().unwrap();
+    let server = Server::start(Config { faults, ..Config::proxy(upstream) }).await.unwrap();
+    let s = TestServer { sdk: sdk(&server, behind.server.credentials()), server, dir: None };
+    for key in ["a", "a", "b"] {
+        s.put(key, "value").await;
+    }
+    let put = |key| s.sdk.put_object().bucket(BUCKET).key(key);
+    put("b").if_none_match("*").send().await.unwrap_err();
+    put("c").if_match(behind.put("c", "value").await).send().await.unwrap();
+    assert_eq!([listed(&s, "").await, listed(&s, "").await], ["b c", "a b"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_key_can_be_hidden_from_its_first_readers() {
     let s = with_rules("[[rule]]\naction = 'hide'\nreads = 2").await;
     assert_eq!(s.get("key").await, None, "it isn't there yet, and that doesn't count");

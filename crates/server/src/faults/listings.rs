@@ -1,0 +1,104 @@
+//! Listings that leave out keys that exist, as those of a MinIO cluster do while a key is overwritten. The answer's XML is
+//! edited, so that this also works in front of another store.
+
+use std::collections::HashMap;
+use std::ops::Range;
+
+use http::header::{CONTENT_LENGTH, IF_MATCH, IF_NONE_MATCH};
+use http::{HeaderMap, Response};
+use http_body_util::BodyExt;
+use parking_lot::Mutex;
+use percent_encoding::percent_decode_str;
+use s3s::{Body, HttpError, HttpResponse};
+
+use super::rules::Omission;
+
+/// For each key that was written through this server: whether the last PUT replaced an object.
+#[derive(Debug, Default)]
+pub(super) struct Writes(Mutex<HashMap<String, bool>>);
+
+impl Writes {
+    /// What the conditions of a PUT say about whether it replaces an object if it succeeds.
+    pub(super) fn replaces(headers: &HeaderMap) -> Option<bool> {
+        let has = |name| headers.contains_key(name);
+        (has(IF_MATCH) || has(IF_NONE_MATCH)).then(|| has(IF_MATCH))
+    }
+
+    pub(super) fn note(&self, key: &str, replaces: Option<bool>) {
+        let mut keys = self.0.lock();
+        let replaces = replaces.unwrap_or_else(|| keys.contains_key(key));
+        keys.insert(key.to_owned(), replaces);
+    }
+
+    fn is_overwritten(&self, key: &str) -> bool {
+        self.0.lock().get(key) == Some(&true)
+    }
+}
+
+impl Omission {
+    /// The answer to the rule's `nth` match without the keys to omit, and whether it had any.
+    pub(super) async fn apply(
+        &self,
+        answer: HttpResponse,
+        nth: u64,
+        writes: Option<&Writes>,
+    ) -> Result<(HttpResponse, bool), HttpError> {
+        let (mut head, body) = answer.into_parts();
+        let body = body.collect().await.map_err(HttpError::new)?.to_bytes();
+        let shorter = str::from_utf8(&body).ok().and_then(|xml| self.without(xml, nth, writes));
+        let has_omitted = shorter.is_some();
+        let body = shorter.map_or(body, Into::into);
+        head.headers.insert(CONTENT_LENGTH, body.len().into());
+        Ok((Response::from_parts(head, Body::from(body)), has_omitted))
+    }
+
+    fn without(&self, xml: &str, nth: u64, writes: Option<&Writes>) -> Option<String> {
+        let is_url = text_of(xml, "EncodingType") == Some("url");
+        let is_candidate = |entry: &Range<usize>| {
+            let entry = &xml[entry.clone()];
+            text_of(entry, "Key").or_else(|| text_of(entry, "Prefix")).is_some_and(|name| {
+                let name = decoded(name, is_url);
+                self.listed.as_ref().is_none_or(|pattern| pattern.matches(&name))
+                    && (!self.overwritten || writes.is_some_and(|writes| writes.is_overwritten(&name)))
+            })
+        };
+        let entries = elements(xml, "Contents").chain(elements(xml, "CommonPrefixes"));
+        let mut omitted: Vec<_> = entries.filter(is_candidate).collect();
+        // The candidates take turns.
+        let first = (nth - 1).checked_rem(omitted.len() as u64)?;
+        omitted.rotate_left(first as usize);
+        omitted.truncate(self.keys.map_or(usize::MAX, |keys| keys.0 as usize));
+        omitted.sort_by_key(|entry| entry.start);
+
+        let mut shorter = xml.to_owned();
+        omitted.iter().rev().for_each(|entry| shorter.replace_range(entry.clone(), ""));
+        let count = |count| format!("<KeyCount>{count}</KeyCount>");
+        Some(match text_of(xml, "KeyCount").and_then(|all| all.parse::<usize>().ok()) {
+            Some(all) => shorter.replacen(&count(all), &count(all.saturating_sub(omitted.len())), 1),
+            None => shorter,
+        })
+    }
+}
+
+/// Where the elements of this name are, with their tags.
+fn elements(xml: &str, name: &str) -> impl Iterator<Item = Range<usize>> {
+    let (open, close, mut end) = (format!("<{name}>"), format!("</{name}>"), 0);
+    std::iter::from_fn(move || {
+        let start = end + xml[end..].find(&open)?;
+        end = start + xml[start..].find(&close)? + close.len();
+        Some(start..end)
+    })
+}
+
+fn text_of<'a>(xml: &'a str, name: &str) -> Option<&'a str> {
+    xml.split_once(&format!("<{name}>"))?.1.split_once('<').map(|(text, _)| text)
+}
+
+fn decoded(name: &str, is_url: bool) -> String {
+    if is_url {
+        return percent_decode_str(&name.replace('+', " ")).decode_utf8_lossy().into_owned();
+    }
+    let quotes = [("&quot;", "\""), ("&#34;", "\""), ("&apos;", "'"), ("&#39;", "'")];
+    let entities = quotes.into_iter().chain([("&lt;", "<"), ("&gt;", ">"), ("&amp;", "&")]);
+    entities.fold(name.to_owned(), |name, (entity, character)| name.replace(entity, character))
+}
