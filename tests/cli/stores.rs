@@ -5,6 +5,7 @@ mod aws_settings;
 mod express;
 mod metrics;
 mod policies;
+mod races;
 mod uploads;
 
 use std::sync::Arc;

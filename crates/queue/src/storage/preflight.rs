@@ -19,6 +19,9 @@ use s3mq_clock::monotonic_ns;
 pub(crate) const PREFLIGHT: &str = ".s3mq-preflight";
 /// How many objects are written: enough to see in which order the store lists them.
 const KEYS: usize = 4;
+/// On how many keys conditional PUTs race, and how many on each. All are sent at once, each on a connection of its own.
+const RACES: usize = 4;
+const RACERS: usize = 3;
 /// Size of the object that is read back. Some servers buffer small answers to find out their `Content-Length`; this is more
 /// than they buffer.
 const BODY_BYTES: usize = 4 << 10;
@@ -32,7 +35,7 @@ pub enum Needs {
     Read,
     /// Also put, like a producer. The test objects stay if it may not delete them.
     Write,
-    /// Also delete, like a bench.
+    /// Also delete, like a bench. Only then do conditional PUTs race.
     Delete,
 }
 
@@ -67,18 +70,20 @@ pub async fn preflight_for(
 
     let directory = prefix.child(PREFLIGHT).child(&Uuid::new_v4().to_string());
     let keys: Vec<_> = (0..KEYS).map(|key| directory.join(&format!("object-{key}"))).collect();
+    let races = if needs == Needs::Delete { RACES } else { 0 };
+    let raced: Vec<_> = (0..races).map(|key| directory.join(&format!("race-{key}"))).collect();
     let first = "first ".repeat(BODY_BYTES / 6);
     let result = match create(store.objects().as_ref(), &keys[0], first.clone()).await {
         // Nobody else uses this key. If it exists, an earlier attempt wrote it and its answer was lost.
         Ok(()) | Err(Error::AlreadyExists { .. }) => {
             report("PUT with If-None-Match: * creates an object");
-            try_out(store, &directory, &keys, &first, &mut report).await
+            try_out(store, &directory, &keys, &raced, &first, &mut report).await
         }
         // Whether for its policy, a quota or a missing header: a reader can do without.
         Err(error) if needs == Needs::Read && is_refusal(&error) => return Ok(false),
         Err(error) => Err(refused(store, &format!("PUT with If-None-Match: * below `{prefix}`"), error)),
     };
-    let deleted = store.objects().delete_stream(stream::iter(keys.into_iter().map(Ok)).boxed());
+    let deleted = store.objects().delete_stream(stream::iter(keys.into_iter().chain(raced).map(Ok)).boxed());
     let deleted = deleted.try_for_each(|_| future::ready(Ok(()))).await;
     let may_stay = needs != Needs::Delete && matches!(deleted, Err(Error::PermissionDenied { .. }));
     let deleted = cleaned_up(store, &directory, deleted).await;
@@ -100,6 +105,7 @@ async fn try_out(
     store: &Store,
     directory: &Prefix,
     keys: &[Path],
+    raced: &[Path],
     first: &str,
     report: &mut impl FnMut(&'static str),
 ) -> Result<bool, StorageError> {
@@ -131,17 +137,34 @@ async fn try_out(
         objects.put_opts(key, PutPayload::from_static(body.as_bytes()), mode.into())
     };
     let (replaced, replaced_again) = (replace("third").await, replace("fourth").await);
+    let has_if_match = replaced.is_ok() && replaced_again.is_err();
     report(match (replaced, replaced_again) {
         (Ok(_), Err(_)) => "PUT with If-Match replaces that object, and no other",
         (Ok(_), Ok(_)) => "PUT with If-Match replaces any object: nothing keeps two benches off one prefix",
         (Err(_), _) => "PUT with If-Match is refused: only one bench can ever lock a prefix",
     });
 
+    let races = future::join_all(raced.iter().map(|key| races_on(objects, key, has_if_match))).await;
+    match races.into_iter().collect::<Result<Vec<_>, _>>() {
+        Err(condition) => {
+            return fails(&format!(
+                "lets several simultaneous PUTs with `{condition}` win: its conditional PUT is not atomic, so commits \
+                 or acknowledgements would vanish; use another store or version"
+            ));
+        }
+        Ok(decided) if decided.contains(&true) => report("of simultaneous conditional PUTs, only one wins"),
+        Ok(decided) if decided.is_empty() => {}
+        Ok(_) => {
+            tracing::warn!("simultaneous conditional PUTs all failed: it is unknown whether they are atomic")
+        }
+    }
+
     for key in others {
         objects.put(key, PutPayload::from_static(b"x")).await.map_err(refused("PUT"))?;
     }
     let listed: Vec<_> = objects.list(Some(directory.path())).try_collect().await.map_err(refused("LIST"))?;
-    if keys.iter().any(|key| listed.iter().all(|object| object.location != *key)) {
+    // A cluster may leave out a key that is overwritten, and the queue allows for that.
+    if others.iter().any(|key| listed.iter().all(|object| object.location != *key)) {
         return fails("does not list an object that was just written; a queue needs consistent listings");
     }
     report("objects are listed at once");
@@ -156,6 +179,27 @@ async fn try_out(
         Err(error) => return Err(refused("GET of an absent key")(error)),
     }
     Ok(is_versioned)
+}
+
+/// Races PUTs that create `key`, and then PUTs that replace it. Returns whether any won, or the condition that didn't hold.
+async fn races_on(objects: &dyn ObjectStore, key: &Path, has_if_match: bool) -> Result<bool, &'static str> {
+    let version = match race(objects, key, PutMode::Create).await.as_slice() {
+        [] => return Ok(false),
+        [winner] => winner.clone(),
+        _ => return Err("If-None-Match: *"),
+    };
+    match has_if_match && race(objects, key, PutMode::Update(version)).await.len() > 1 {
+        true => Err("If-Match"),
+        false => Ok(true),
+    }
+}
+
+/// The versions that simultaneous PUTs with one condition have written. Only successes count: throttling, conflicts and lost
+/// answers can leave a race without a winner, but never give it two.
+async fn race(objects: &dyn ObjectStore, key: &Path, mode: PutMode) -> Vec<UpdateVersion> {
+    // Each body is new, since an ETag may be its hash.
+    let put = |_| objects.put_opts(key, Uuid::new_v4().to_string().into(), mode.clone().into());
+    future::join_all((0..RACERS).map(put)).await.into_iter().flatten().map(UpdateVersion::from).collect()
 }
 
 pub(super) async fn create(objects: &dyn ObjectStore, key: &Path, body: String) -> object_store::Result<()> {
