@@ -23,7 +23,7 @@ pub(crate) trait Bucket: Send + Sync {
 
     async fn delete(&self, keys: Vec<Path>) -> Result<(), Failure>;
 
-    /// Whether a GET waits while its key is written.
+    /// Whether a GET may wait while its key is written.
     fn locks_keys(&self) -> bool;
 
     /// What was sent so far.
@@ -60,7 +60,7 @@ impl Bucket for Store {
     }
 
     fn locks_keys(&self) -> bool {
-        self.server().is_some_and(|server| server.starts_with("MinIO"))
+        self.may_lock_keys()
     }
 
     fn requests(&self) -> Requests {

@@ -64,6 +64,7 @@ impl Leader {
         };
         let kafka = if has_kafka { " --kafka-bootstrap HOST:PORT" } else { "" };
         say(&format!("waiting for {workers} of: s3mq worker --run {place}{kafka}"));
+        store.probe_key_lock(&place.prefix);
         let timeout = args.join_timeout_seconds.as_duration();
         let leader =
             Self::of(Run::new(store, &place.prefix), &info.version, workers.into(), timeout, payload, stop)

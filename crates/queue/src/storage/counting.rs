@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use super::availability::{Availability, Failure};
 use super::error::{is_out_of_files, one_line};
 use super::hedge::Hedging;
+use super::notifications::Refusal;
 use super::purpose::Purpose;
 use super::retry::{self, Outcome};
 use super::store_clock::{LastDate, OffsetBounds};
@@ -43,7 +44,9 @@ pub(super) struct RequestCounts {
     pub(super) full: tokio::sync::watch::Sender<()>,
     pub(super) hedging: Hedging,
     /// Why the store refused to send notifications.
-    pub(super) notifications_refused: OnceLock<String>,
+    pub(super) notifications_refused: OnceLock<Refusal>,
+    /// Whether the store was asked for notifications.
+    pub(super) has_listened: AtomicBool,
 }
 
 impl RequestCounts {

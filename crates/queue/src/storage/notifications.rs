@@ -1,7 +1,10 @@
 //! MinIO's stream of notifications (`ListenBucketNotification`): a GET of the bucket that stays open, and gets a line of
 //! JSON for each new object. Events are hints. They may be lost, late or doubled, and a failure of the stream is no outage
 //! of the store.
+//!
+//! The stream is also how MinIO and its forks are told from other stores, whatever they or a proxy call them.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -29,7 +32,6 @@ const MAX_PAUSE: Duration = Duration::from_secs(30);
 /// Servers that aren't asked, by the start of their `Server` header: they would answer with a listing, and bill it. All
 /// others are, since a reverse proxy may have renamed MinIO.
 const WITHOUT_A_STREAM: [&str; 3] = ["AmazonS3", "SeaweedFS", "s3mq/"];
-const NOT_OFFERED: &str = "the store offers none";
 
 /// An object that was written.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,7 +44,17 @@ pub(crate) struct Created {
 enum Ended {
     /// It may work the next time.
     Broken(String),
-    Refused(String),
+    Refused(Refusal),
+}
+
+/// Why a store sends no notifications.
+#[derive(Clone, Debug, thiserror::Error)]
+pub(super) enum Refusal {
+    #[error("the store offers none")]
+    NotOffered,
+    /// With the error code. A store without a stream would have taken the request for a listing, which is allowed.
+    #[error("the store refuses them ({0}); allow s3:ListenBucketNotification")]
+    Denied(String),
 }
 
 impl Store {
@@ -51,6 +63,7 @@ impl Store {
     pub(crate) fn listen(&self, directory: &Prefix) -> mpsc::Receiver<Created> {
         let (events, receiver) = mpsc::channel(MAX_UNREAD);
         if self.why_no_notifications().is_none() {
+            self.requests.has_listened.store(true, Relaxed);
             let (store, directory) = (self.clone(), directory.directory());
             tokio::spawn(async move {
                 tokio::select! {
@@ -64,16 +77,47 @@ impl Store {
 
     /// Why no notifications are listened for; `None` if they are, or would be.
     pub fn why_no_notifications(&self) -> Option<String> {
-        let server = self.server().unwrap_or_default();
-        // A model of the embedded server may have them.
-        let has_none =
-            WITHOUT_A_STREAM.iter().any(|name| server.starts_with(name)) && !server.contains("modelled");
-        if has_none || self.config.endpoint.is_none() || self.config.is_directory_bucket() {
-            Some(NOT_OFFERED.to_owned())
-        } else if !self.listens {
-            Some("they are switched off".to_owned())
-        } else {
-            self.requests.notifications_refused.get().cloned()
+        match self.refusal() {
+            None | Some(Refusal::Denied(_)) if !self.listens => Some("they are switched off".to_owned()),
+            refusal => refusal.map(ToString::to_string),
+        }
+    }
+
+    /// Whether a GET may sleep while its key is written, as on the servers that have MinIO's stream. True until the store
+    /// has said that it has none: it does so at once, while MinIO answers only with its first event.
+    pub fn may_lock_keys(&self) -> bool {
+        !matches!(self.refusal(), Some(Refusal::NotOffered))
+    }
+
+    /// Settles [`Store::may_lock_keys`] in the background, with one request, unless it was sent already. The credentials must
+    /// allow listing `directory`.
+    pub fn probe_key_lock(&self, directory: &Prefix) {
+        if self.refusal().is_none() && !self.requests.has_listened.swap(true, Relaxed) {
+            let (store, directory) = (self.clone(), directory.directory());
+            tokio::spawn(async move {
+                let mut backoff = Backoff(FIRST_PAUSE);
+                loop {
+                    match store.open_stream(&directory).await {
+                        Ok(_) => return,
+                        Err(Ended::Refused(why)) => {
+                            return drop(store.requests.notifications_refused.set(why));
+                        }
+                        Err(Ended::Broken(_)) if backoff.0 >= MAX_PAUSE => return,
+                        Err(Ended::Broken(_)) => backoff.pause(MAX_PAUSE).await,
+                    }
+                }
+            });
+        }
+    }
+
+    fn refusal(&self) -> Option<&Refusal> {
+        // A model of the embedded server may have a stream.
+        let has_none = self.requests.server.get().is_some_and(|server| {
+            WITHOUT_A_STREAM.iter().any(|name| server.starts_with(name)) && !server.contains("modelled")
+        });
+        match has_none || self.config.endpoint.is_none() || self.config.is_directory_bucket() {
+            true => Some(&Refusal::NotOffered),
+            false => self.requests.notifications_refused.get(),
         }
     }
 
@@ -90,7 +134,7 @@ impl Store {
                     read_events(stream, forward).await
                 }
                 // A token may have expired, or a proxy answer for a store that restarts.
-                Err(Ended::Refused(why)) if has_worked => Ended::Broken(why),
+                Err(Ended::Refused(why)) if has_worked => Ended::Broken(why.to_string()),
                 Err(ended) => ended,
             };
             match ended {
@@ -129,11 +173,9 @@ impl Store {
             status @ (401 | 403) => {
                 let body = answer.into_body().bytes().await.unwrap_or_default();
                 let code = Outcome::of(status, |_| None, &body).code.unwrap_or_else(|| status.to_string());
-                Err(Ended::Refused(format!(
-                    "the store refuses them ({code}); allow s3:ListenBucketNotification"
-                )))
+                Err(Ended::Refused(Refusal::Denied(code)))
             }
-            _ => Err(Ended::Refused(NOT_OFFERED.to_owned())),
+            _ => Err(Ended::Refused(Refusal::NotOffered)),
         }
     }
 }
