@@ -1,9 +1,11 @@
 //! How a run gets its leader and its workers. The leader creates the manifest, which only one can. Each worker that sees it
-//! writes a hello. The leader lists these until it has enough, and names its choice in the manifest. Nobody joins later.
+//! writes a hello. The leader lists these until it has enough. A hello outlives its worker, so the leader then calls the
+//! roll, and names its choice among those who answer in the manifest. Nobody joins later.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::PutMode;
 use rustix::process::{Resource, getrlimit};
@@ -23,6 +25,12 @@ use crate::system::machine::Machine;
 
 const HELLOS: &str = "fleet/hello";
 
+/// While a run waits, the roll is called again after this many polls.
+const POLLS_OF_A_CALL: u32 = 10;
+
+/// How many hellos or answers are read at a time.
+const READS: usize = 64;
+
 #[derive(Clone, Serialize, Deserialize)]
 struct Manifest {
     /// Every build must be able to read this field.
@@ -30,6 +38,9 @@ struct Manifest {
     id: Uuid,
     leader: String,
     beat: u64,
+    /// The number of the latest roll call.
+    #[serde(default)]
+    call: u64,
     phase: Phase,
 }
 
@@ -51,6 +62,17 @@ pub(crate) struct Hello {
     /// Whether it was given an address of Kafka.
     pub(crate) has_kafka: bool,
     pub(crate) host: Host,
+}
+
+/// A hello, as the leader knows it.
+struct Offer {
+    e_tag: Option<String>,
+    /// `None` if it is refused.
+    hello: Option<Hello>,
+    /// The latest roll call that its worker has answered, or that came before the hello.
+    answered: u64,
+    /// When the last listing without this hello was sent. A recent hello is as good as an answer.
+    written_after: Instant,
 }
 
 /// Whether a character is the same in a key as in a name.
@@ -89,8 +111,14 @@ impl Hello {
         format!("{HELLOS}/{}.json", self.host.name)
     }
 
-    async fn is_replaced(&self, run: &Run) -> Result<bool, Failure> {
-        Ok(run.read::<Value>(&self.object()).await?.is_some_and(|hello| hello["id"] != self.id.to_string()))
+    /// The object with the number of the last roll call that this worker has answered.
+    fn answer(&self) -> String {
+        format!("{FLEET}/{}/present.json", self.id)
+    }
+
+    /// Whether the hello of this name is this process's; `None` if none was found.
+    async fn is_stored(&self, run: &Run) -> Result<Option<bool>, Failure> {
+        Ok(run.poll::<Value>(&self.object()).await?.map(|hello| hello["id"] == self.id.to_string()))
     }
 
     /// Waits until the leader has chosen this worker, and returns what to call the leader.
@@ -107,9 +135,9 @@ impl Hello {
                 self.build
             )));
         }
-        let mut pulse = Pulse::default();
+        let (mut pulse, mut answered) = (Pulse::default(), 0);
         let problem = loop {
-            let Some(Manifest { leader, beat, phase, .. }) = run.read(MANIFEST).await? else {
+            let Some(Manifest { leader, beat, call, phase, .. }) = run.read(MANIFEST).await? else {
                 break format!("{run} was deleted; choose another --run");
             };
             let leader = format!("the leader {leader}");
@@ -125,13 +153,18 @@ impl Hello {
                     break format!("{run} is over; see the output of {leader}, or choose another --run");
                 }
                 Phase::Gathering if pulse.has_stopped(beat) => break silent(&leader),
-                Phase::Gathering if self.is_replaced(run).await? => {
+                Phase::Gathering if self.is_stored(run).await? == Some(false) => {
                     break format!(
                         "another worker has joined as {}; give each its own --name",
                         self.host.name
                     );
                 }
-                Phase::Gathering => pause(POLL).await,
+                Phase::Gathering => {
+                    if std::mem::replace(&mut answered, call) != call {
+                        run.write(&self.answer(), &call).await?;
+                    }
+                    pause(POLL).await;
+                }
             }
         };
         // What stays is for `clean`.
@@ -140,10 +173,11 @@ impl Hello {
     }
 
     pub(super) async fn withdraw(&self, run: &Run) -> Result<(), Failure> {
-        if self.is_replaced(run).await? {
-            return Ok(());
+        let mut objects = vec![run.key(&self.answer())];
+        if self.is_stored(run).await? == Some(true) {
+            objects.push(run.key(&self.object()));
         }
-        run.bucket.delete(vec![run.key(&self.object())]).await
+        run.bucket.delete(objects).await
     }
 }
 
@@ -154,7 +188,7 @@ fn build_of(object: &Value) -> &str {
 async fn first_manifest(run: &Run, timeout: Duration) -> Result<Value, Failure> {
     let began = Instant::now();
     while began.elapsed() <= timeout {
-        if let Some(manifest) = run.read(MANIFEST).await? {
+        if let Some(manifest) = run.poll(MANIFEST).await? {
             return Ok(manifest);
         }
         pause(POLL).await;
@@ -175,7 +209,7 @@ pub(super) struct Claim {
 impl Claim {
     pub(super) async fn take(run: &Run, build: &str) -> Result<Self, Failure> {
         let (build, id) = (build.to_owned(), Uuid::new_v4());
-        let manifest = Manifest { build, id, leader: own_name(), beat: 0, phase: Phase::Gathering };
+        let manifest = Manifest { build, id, leader: own_name(), beat: 0, call: 0, phase: Phase::Gathering };
         run.put(MANIFEST, &manifest, PutMode::Create).await?;
         // The answer doesn't say who won: a retry is refused after its own first attempt.
         check_leader(run, id).await?;
@@ -189,46 +223,90 @@ impl Claim {
         check_leader(&self.run, id).await
     }
 
-    /// Waits for `count` workers and admits them.
+    /// Waits for `count` workers that are alive, and admits them.
     pub(super) async fn gather(&self, count: usize, timeout: Duration) -> Result<Vec<Hello>, Failure> {
-        let (began, mut offers) = (Instant::now(), BTreeMap::new());
+        let (began, mut offers, mut call, mut polls) = (Instant::now(), BTreeMap::new(), 0, 0);
+        let mut listed = began;
         loop {
-            let listed: BTreeMap<_, _> = self.run.list(HELLOS).await?.into_iter().collect();
-            offers.retain(|name, (e_tag, _)| listed.get(name) == Some(e_tag));
-            let new: Vec<_> = listed.into_iter().filter(|(name, _)| !offers.contains_key(name)).collect();
-            let new = stream::iter(new).map(|(name, e_tag)| async move {
-                self.offer(&name).await.map(|hello| (name, (e_tag, hello)))
-            });
-            offers.extend(new.buffer_unordered(64).try_collect::<Vec<_>>().await?);
-            let hellos: Vec<_> = offers.values().filter_map(|(_, hello)| hello.as_ref()).collect();
-            match choose(hellos, count) {
-                Ok(chosen) => {
-                    let ids = chosen.iter().map(|hello| hello.id).collect();
-                    self.manifest.send_modify(|manifest| manifest.phase = Phase::Running(ids));
-                    return Ok(chosen);
-                }
-                Err(lack) if began.elapsed() >= timeout => {
-                    return Err(Failure::runtime(format!(
-                        "after {} s, {} has {lack}; start `s3mq worker` with the same --run, or raise --join-timeout-seconds",
-                        timeout.as_secs_f64(),
-                        self.run
-                    )));
-                }
-                Err(_) => pause(POLL).await,
+            let last_listed = std::mem::replace(&mut listed, Instant::now());
+            let has_new = self.read_offers(&mut offers, call, last_listed).await?;
+            if (has_new && offers.len() >= count) || polls == POLLS_OF_A_CALL {
+                (call, polls) = (call + 1, 0);
+                self.manifest.send_modify(|manifest| manifest.call = call);
+            } else {
+                polls += 1;
+                self.read_answers(&mut offers, call).await?;
             }
+            let present_since = |call: u64| -> Vec<_> {
+                let present = offers
+                    .values()
+                    .filter(|offer| offer.answered >= call || offer.written_after.elapsed() < HEARTBEAT);
+                present.filter_map(|offer| offer.hello.as_ref()).collect()
+            };
+            if let Ok(chosen) = choose(present_since(call), count) {
+                let ids = chosen.iter().map(|hello| hello.id).collect();
+                self.manifest.send_modify(|manifest| manifest.phase = Phase::Running(ids));
+                return Ok(chosen);
+            }
+            // Workers that came in time may still answer the latest call.
+            let is_awaited = began.elapsed() < timeout.saturating_add(super::GRACE);
+            if began.elapsed() >= timeout
+                && let Err(lack) = choose(present_since(call.saturating_sub(is_awaited.into())), count)
+            {
+                return Err(Failure::runtime(format!(
+                    "after {} s, {} has {lack}; start `s3mq worker` with the same --run, or raise --join-timeout-seconds",
+                    timeout.as_secs_f64(),
+                    self.run
+                )));
+            }
+            pause(POLL).await;
         }
     }
 
-    /// Reads a hello; `None` if it was withdrawn or is refused.
-    async fn offer(&self, name: &str) -> Result<Option<Hello>, Failure> {
-        let object = format!("{HELLOS}/{name}");
-        let Some(hello) = self.run.read::<Value>(&object).await? else { return Ok(None) };
+    /// Reads the hellos that are new or replaced, and returns whether there are any. One that isn't listed stays: only the
+    /// roll call says who is gone.
+    async fn read_offers(
+        &self,
+        offers: &mut BTreeMap<String, Offer>,
+        call: u64,
+        written_after: Instant,
+    ) -> Result<bool, Failure> {
+        let mut listed = self.run.poll_names(HELLOS).await?;
+        listed.retain(|(name, e_tag)| offers.get(name).is_none_or(|offer| offer.e_tag != *e_tag));
+        let reads = stream::iter(listed).map(|(name, e_tag)| async move {
+            let Some(hello) = self.run.poll(&format!("{HELLOS}/{name}")).await? else { return Ok(None) };
+            let offer = Offer { e_tag, hello: self.accept(&name, hello)?, answered: call, written_after };
+            Ok::<_, Failure>(Some((name, offer)))
+        });
+        let new: Vec<_> = reads.buffer_unordered(READS).try_collect().await?;
+        let has_new = new.iter().any(Option::is_some);
+        offers.extend(new.into_iter().flatten());
+        Ok(has_new)
+    }
+
+    async fn read_answers(&self, offers: &mut BTreeMap<String, Offer>, call: u64) -> Result<(), Failure> {
+        let mut awaited: Vec<_> = offers.values_mut().filter(|offer| offer.answered < call).collect();
+        for offers in awaited.chunks_mut(READS) {
+            try_join_all(offers.iter_mut().map(|offer| self.read_answer(offer))).await?;
+        }
+        Ok(())
+    }
+
+    async fn read_answer(&self, offer: &mut Offer) -> Result<(), Failure> {
+        if let Some(hello) = &offer.hello {
+            offer.answered = offer.answered.max(self.run.poll(&hello.answer()).await?.unwrap_or(0));
+        }
+        Ok(())
+    }
+
+    /// The hello of this name; `None` if it is refused.
+    fn accept(&self, name: &str, hello: Value) -> Result<Option<Hello>, Failure> {
         if hello["build"] != self.manifest.borrow().build {
             let (name, build) = (name.trim_end_matches(".json"), build_of(&hello));
             warn(&format!("worker {name} is refused: it is s3mq {build}; use one build on all hosts"));
             return Ok(None);
         }
-        serde_json::from_value(hello).map_err(|error| self.run.damaged(&object, error))
+        serde_json::from_value(hello).map_err(|error| self.run.damaged(&format!("{HELLOS}/{name}"), error))
     }
 
     /// Marks the run as ended, and deletes what the coordination wrote.
@@ -304,7 +382,7 @@ pub(super) async fn is_over(run: &Run) -> bool {
 /// Watches the manifest of a run that hasn't ended, and fails if it changes.
 pub(super) async fn refuse_live(run: &Run) -> Result<(), Failure> {
     let (mut first, mut pulse) = (None, Pulse::default());
-    while let Some(body) = run.bucket.get(&run.key(MANIFEST)).await? {
+    while let Some(body) = run.get(MANIFEST).await? {
         let manifest: Value = serde_json::from_slice(&body).unwrap_or_default();
         if manifest["phase"] == "ended" || pulse.has_stopped(0) {
             break;

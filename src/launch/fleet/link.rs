@@ -122,7 +122,7 @@ async fn read<T: DeserializeOwned>(
 ) -> Result<Infallible, Failure> {
     let mut pulse = Pulse::default();
     loop {
-        let theirs: Letter = promptly(run, || run.read(name)).await?.unwrap_or_default();
+        let theirs: Letter = promptly(run, || run.poll(name)).await?.unwrap_or_default();
         if pulse.has_stopped(theirs.beat) {
             return Err(Failure::runtime(silent(peer)));
         }

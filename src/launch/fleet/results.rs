@@ -103,13 +103,13 @@ pub(crate) async fn download(store: &Store, prefix: &Prefix, into: &Path) -> Res
 
 pub(super) async fn fetch(run: &Run, into: &Path) -> Result<(), Failure> {
     let mut files = run.list(RESULTS).await?;
-    files.retain(|(name, _)| !name.contains(".part-") && !name.ends_with(".raw.csv"));
+    files.retain(|name| !name.contains(".part-") && !name.ends_with(".raw.csv"));
     if files.is_empty() {
         return Err(Failure::usage(format!(
             "{run} has no results; give the --run of a bench that has finished a rate"
         )));
     }
-    let downloads = stream::iter(files).map(|(name, _)| async move {
+    let downloads = stream::iter(files).map(|name| async move {
         // A key has no segment `..`, so this is within the directory.
         let path = into.join(&name);
         prepare_file(&path).map_err(unwritable)?;

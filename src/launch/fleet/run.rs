@@ -1,14 +1,21 @@
 //! The objects of a run. All are below its `_s3mq/`, a name that is reserved, so nobody else's are ever touched.
+//!
+//! A listing may lack a key that is being overwritten, and a 404 may be wrong. So whatever follows from an object's absence
+//! rests on several answers that agree.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::io::{self, Write};
 use std::sync::Arc;
+use std::time::Duration;
 
+use bytes::Bytes;
 use object_store::PutMode;
 use object_store::path::Path as Key;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::io::AsyncReadExt;
+use tokio::time::sleep;
 
 use super::bucket::Bucket;
 use super::join::refuse_live;
@@ -25,6 +32,10 @@ pub(super) const RESULTS: &str = "results";
 
 /// A larger file is stored in several objects, since the client holds a whole object in memory.
 pub(super) const PART_BYTES: u64 = 8 << 20;
+
+/// How many answers must lack an object before it counts as absent, and the pause between them, which outlasts a write.
+const LOOKS: usize = 3;
+const BETWEEN_LOOKS: Duration = Duration::from_millis(200);
 
 /// The name of a file's part. The first has the name of the file.
 pub(super) fn part_name(name: &str, part: u32) -> String {
@@ -53,8 +64,29 @@ impl Run {
         self.prefix.join(&format!("_s3mq/{name}"))
     }
 
+    /// An object's body; `None` if it is absent.
+    pub(super) async fn get(&self, name: &str) -> Result<Option<Bytes>, Failure> {
+        let key = self.key(name);
+        for _ in 1..LOOKS {
+            match self.bucket.get(&key).await? {
+                None => sleep(BETWEEN_LOOKS).await,
+                body => return Ok(body),
+            }
+        }
+        self.bucket.get(&key).await
+    }
+
+    /// Reads an object; `None` if it is absent.
     pub(super) async fn read<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, Failure> {
-        let body = self.bucket.get(&self.key(name)).await?;
+        self.parse(name, self.get(name).await?)
+    }
+
+    /// Reads an object with one request. `None` proves nothing.
+    pub(super) async fn poll<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, Failure> {
+        self.parse(name, self.bucket.get(&self.key(name)).await?)
+    }
+
+    fn parse<T: DeserializeOwned>(&self, name: &str, body: Option<Bytes>) -> Result<Option<T>, Failure> {
         body.map(|body| serde_json::from_slice(&body)).transpose().map_err(|error| self.damaged(name, error))
     }
 
@@ -71,19 +103,37 @@ impl Run {
         self.bucket.put(&self.key(name), body.into(), mode).await
     }
 
-    /// The names within a directory, sorted, with their ETags.
-    pub(super) async fn list(&self, directory: &str) -> Result<Vec<(String, Option<String>)>, Failure> {
+    /// The names within a directory, with their ETags, by one listing. It may lack some.
+    pub(super) async fn poll_names(&self, directory: &str) -> Result<Vec<(String, Option<String>)>, Failure> {
         let directory = self.key(directory);
-        let name = |key: Key| Some(Key::from_iter(key.prefix_match(&directory)?).to_string());
-        let objects = self.bucket.list(&directory).await?;
-        Ok(objects.into_iter().filter_map(|object| Some((name(object.location)?, object.e_tag))).collect())
+        let objects = self.bucket.list(&directory).await?.into_iter();
+        Ok(objects
+            .filter_map(|object| Some((name_in(&directory, &object.location)?, object.e_tag)))
+            .collect())
+    }
+
+    /// The names within a directory, sorted.
+    pub(super) async fn list(&self, directory: &str) -> Result<Vec<String>, Failure> {
+        let directory = self.key(directory);
+        Ok(self.keys(&directory).await?.iter().filter_map(|key| name_in(&directory, key)).collect())
+    }
+
+    async fn keys(&self, directory: &Key) -> Result<BTreeSet<Key>, Failure> {
+        let mut keys = BTreeSet::new();
+        for look in 0..LOOKS {
+            if look > 0 {
+                sleep(BETWEEN_LOOKS).await;
+            }
+            keys.extend(self.bucket.list(directory).await?.into_iter().map(|object| object.location));
+        }
+        Ok(keys)
     }
 
     /// Deletes the objects of a directory, and returns their number.
     pub(super) async fn empty(&self, directory: &str) -> Result<usize, Failure> {
-        let objects = self.bucket.list(&self.key(directory)).await?;
-        let count = objects.len();
-        self.bucket.delete(objects.into_iter().map(|object| object.location).collect()).await?;
+        let keys = Vec::from_iter(self.keys(&self.key(directory)).await?);
+        let count = keys.len();
+        self.bucket.delete(keys).await?;
         Ok(count)
     }
 
@@ -105,8 +155,7 @@ impl Run {
     pub(super) async fn download(&self, name: &str, path: &std::path::Path) -> Result<(), Failure> {
         let mut file = PartialFile::create(path).map_err(unwritable)?;
         for name in (0..).map(|part| part_name(name, part)) {
-            let body = self.bucket.get(&self.key(&name)).await?;
-            let body = body.ok_or_else(|| self.damaged(&name, "it is missing"))?;
+            let body = self.get(&name).await?.ok_or_else(|| self.damaged(&name, "it is missing"))?;
             file.write_all(&body).map_err(unwritable)?;
             if (body.len() as u64) < PART_BYTES {
                 break;
@@ -122,13 +171,16 @@ impl Run {
             deleted += self.empty(RESULTS).await?;
         }
         // The manifest keeps another run from mixing its results with these.
-        let manifest = self.key(MANIFEST);
-        if self.list(RESULTS).await?.is_empty() && self.bucket.get(&manifest).await?.is_some() {
-            self.bucket.delete(vec![manifest]).await?;
+        if self.list(RESULTS).await?.is_empty() && self.get(MANIFEST).await?.is_some() {
+            self.bucket.delete(vec![self.key(MANIFEST)]).await?;
             deleted += 1;
         }
         Ok(deleted)
     }
+}
+
+fn name_in(directory: &Key, key: &Key) -> Option<String> {
+    Some(Key::from_iter(key.prefix_match(directory)?).to_string())
 }
 
 pub(super) fn unwritable(error: io::Error) -> Failure {
@@ -138,7 +190,7 @@ pub(super) fn unwritable(error: io::Error) -> Failure {
 /// Whether a run has left anything at this place.
 pub(crate) async fn is_run(store: &Store, prefix: &Prefix) -> Result<bool, Failure> {
     let run = Run::new(store.clone(), prefix);
-    Ok(run.bucket.get(&run.key(MANIFEST)).await?.is_some() || !run.list(FLEET).await?.is_empty())
+    Ok(run.get(MANIFEST).await?.is_some() || !run.list(FLEET).await?.is_empty())
 }
 
 /// Deletes what a run wrote, and returns the number of objects. Fails if its leader is alive.

@@ -176,6 +176,53 @@ async fn a_worker_may_die_at_any_moment() {
 }
 
 #[tokio::test(flavor = "local", start_paused = true)]
+async fn a_worker_that_dies_while_the_run_waits_gives_up_its_place() {
+    for seconds in [0, 3, 60] {
+        let world = World::new();
+        let (dead, leader) = (world.worker("a"), world.leader(2, ""));
+        wait(10).await;
+        dead.task.abort();
+        wait(seconds).await;
+        let _second = world.worker("b");
+        wait(30).await;
+        let _third = world.worker("c");
+        let (steps, error) = leader.ends_within(60).await;
+        assert_eq!(error, "");
+        let hosts = &steps[0].fleet.as_ref().unwrap().hosts;
+        assert_eq!(hosts.iter().map(|host| &host.host.name).collect::<Vec<_>>(), ["b", "c"]);
+    }
+}
+
+#[tokio::test(flavor = "local", start_paused = true)]
+async fn a_run_that_never_fills_does_not_count_the_dead() {
+    let world = World::new();
+    let (_alive, dead, leader) = (world.worker("a"), world.worker("b"), world.leader(3, ""));
+    wait(10).await;
+    dead.task.abort();
+    says(&leader.ends_within(295).await.1, "has 1 of its 3 workers (a)");
+}
+
+#[tokio::test(flavor = "local", start_paused = true)]
+async fn nothing_follows_from_one_404_or_one_listing() {
+    let world = World::new();
+    world.is_forgetful.store(true, Relaxed);
+    let (workers, leader) = ([world.worker("a"), world.worker("b")], world.leader(2, ""));
+    world.started(1).await;
+    says(&world.run().clean(true).await.unwrap_err().message, "is going on");
+    let (steps, error) = leader.ends_within(90).await;
+    assert_eq!((steps.len(), &*error), (2, ""));
+    for worker in workers {
+        assert_eq!(worker.ends_within(1).await, "");
+    }
+    let keys = world.keys();
+    assert!(!keys.concat().contains("fleet"), "{keys:?}");
+    assert_eq!((world.run().clean(false).await, world.keys()), (Ok(0), keys));
+    assert_eq!(stored_rates(&world.run()).await, 2);
+    world.run().clean(true).await.unwrap();
+    assert!(world.keys().is_empty());
+}
+
+#[tokio::test(flavor = "local", start_paused = true)]
 async fn a_start_time_that_comes_late_is_no_latency() {
     let world = World::new();
     *locked(&world.written) = Some(String::new());

@@ -1,6 +1,6 @@
 //! Hosts as tasks on a paused clock, around a bucket in memory that is about as slow as S3.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, LazyLock};
 
@@ -32,6 +32,8 @@ pub(super) struct World {
     pub(super) written: Mutex<Option<String>>,
     pub(super) requests: Mutex<Requests>,
     pub(super) is_down: AtomicBool,
+    /// Whether every other GET of a key by a host is answered with 404, and every other listing is empty.
+    pub(super) is_forgetful: AtomicBool,
     /// When each producer's schedule started, by the true clock.
     pub(super) starts_ns: Mutex<Vec<u64>>,
 }
@@ -41,9 +43,16 @@ struct Connection {
     world: Arc<World>,
     is_cut: Arc<AtomicBool>,
     requests: Mutex<Requests>,
+    /// The keys and prefixes whose last answer was wrong.
+    forgotten: Mutex<BTreeSet<Key>>,
 }
 
 impl Connection {
+    fn forgets(&self, key: &Key) -> bool {
+        let mut forgotten = locked(&self.forgotten);
+        self.world.is_forgetful.load(Relaxed) && !forgotten.remove(key) && forgotten.insert(key.clone())
+    }
+
     async fn send<T>(
         &self,
         purpose: Purpose,
@@ -69,7 +78,7 @@ impl Connection {
 #[async_trait]
 impl Bucket for Connection {
     async fn get(&self, key: &Key) -> Result<Option<Bytes>, Failure> {
-        self.send(Purpose::DataGet, |objects| objects.get(key).cloned()).await
+        self.send(Purpose::DataGet, |objects| objects.get(key).filter(|_| !self.forgets(key)).cloned()).await
     }
 
     async fn put(&self, key: &Key, body: Bytes, mode: PutMode) -> Result<(), Failure> {
@@ -93,7 +102,8 @@ impl Bucket for Connection {
             version: None,
         };
         self.send(Purpose::List, |objects| {
-            objects.iter().filter(|(key, _)| key.prefix_matches(prefix)).map(entry).collect()
+            let forgets = self.forgets(prefix);
+            objects.iter().filter(|(key, _)| !forgets && key.prefix_matches(prefix)).map(entry).collect()
         })
         .await
     }
@@ -137,7 +147,12 @@ impl World {
 
     fn connect(self: &Arc<Self>, is_cut: Arc<AtomicBool>) -> Run {
         Run::new(
-            Connection { world: self.clone(), is_cut, requests: Mutex::default() },
+            Connection {
+                world: self.clone(),
+                is_cut,
+                requests: Mutex::default(),
+                forgotten: Mutex::default(),
+            },
             &"runs/a".parse().unwrap(),
         )
     }
