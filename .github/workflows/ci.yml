@@ -20,8 +20,10 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
       # Formatting, linters, rustdoc, all tests with MinIO, smoke benches.
       - run: .ci/run
-      - name: A smoke bench on the later MinIO of docker-compose.minio.yml
+      - name: A smoke bench on the server of docker-compose.minio.yml
         env:
+          # A variable of the repository; without it, the file's own image.
+          MINIO_IMAGE: ${{ vars.MINIO_IMAGE }}
           MINIO_S3_ENDPOINT: http://127.0.0.1:9000
           MINIO_S3_BUCKET: s3mq
           MINIO_S3_ACCESS_KEY: s3mqminio
