@@ -8,7 +8,7 @@ on:
 jobs:
   soak:
     runs-on: ubuntu-latest
-    timeout-minutes: 150
+    timeout-minutes: 300
     steps:
       - uses: actions/checkout@v4
       - uses: dtolnay/rust-toolchain@1.95
@@ -17,12 +17,16 @@ jobs:
       - uses: Swatinem/rust-cache@v2
       - uses: mamba-org/setup-micromamba@v2
       - run: sudo apt-get update -q && sudo apt-get install -qy valgrind
+      # The cluster of four nodes runs in a user namespace, which Ubuntu restricts.
+      - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: scripts/with-minio.sh scripts/soak.sh
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
           name: failed-rounds
-          path: /tmp/s3mq-chaos-*
+          path: |
+            /tmp/s3mq-chaos-*
+            /tmp/s3mq-soak-*
 
   install:
     strategy:
