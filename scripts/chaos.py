@@ -2,7 +2,7 @@
 """Streams messages through a store that misbehaves while processes are killed, and proves that nothing was lost or doubled.
 
 Each round is drawn from its seed: some faults of the store (answers that are lost, refusals, resets, stalls, cut
-bodies, entries that stay hidden for a while), and some violence (a role or the store itself is killed and started
+bodies, entries that stay hidden for a while, listings that lack overwritten keys), and some violence (a role or the store itself is killed and started
 again, or frozen for up to 20 seconds). A third of the rounds are an `s3mq bench`, the others are producers and a consumer
 of their own. The store is the embedded one, or the one that the environment names (MINIO_S3_ENDPOINT and its fellows,
 as scripts/start-seaweedfs.sh prints them) behind `s3mq serve --proxy`. What is kept of a round and compared
@@ -16,7 +16,8 @@ afterwards, with the faults gone:
 
 All three have to be the same set. With --together, the rounds are of four producers that commit together, while messages leave
 the table after ten seconds: then the consumer has to have all, and the table the end of each stream. With --subscriptions, they are of
-consumers that share one (chaos_subscriptions.py). A round that fails keeps its files and says how to run it again. Needs the Python
+consumers that share one (chaos_subscriptions.py). Before the rounds, `check` and a bench must refuse a store whose conditional PUT
+is not atomic. A round that fails keeps its files and says how to run it again. Needs the Python
 packages deltalake, pyarrow and boto3 (`scripts/start-seaweedfs.sh` makes an environment that has them).
 """
 
@@ -36,7 +37,7 @@ from pathlib import Path
 from built import add_binary_option
 
 try:
-    from chaos_store import Embedded, Failure, Process, Proxied, draw_faults, freeze, last_line, toml
+    from chaos_store import Embedded, Failure, Process, Proxied, draw_faults, draw_omissions, freeze, last_line, toml
     from chaos_subscriptions import SubscriptionRound
     from chaos_table import Table
 except ImportError as error:
@@ -53,7 +54,7 @@ class Round:
     def __init__(self, binary, directory, seed, seconds, longest_freeze, kill_behind, store, together):
         self.binary, self.directory, self.rng = binary, directory, random.Random(seed)
         self.seconds, self.longest_freeze, self.kill_behind = seconds, longest_freeze, kill_behind
-        self.rules = draw_faults(self.rng)
+        self.rules = [*draw_faults(self.rng), draw_omissions(random.Random(seed))]
         self.kind = "together" if together else self.rng.choice(["bench", "roles", "roles"])
         if together:
             # A producer that stood still for as long as the log is kept can't know what became of its files, and ends.
@@ -263,6 +264,28 @@ class Round:
         return problems
 
 
+def refuse_racy_store(binary, seed):
+    """A store that writes some milliseconds after it has checked a condition must be refused, by name."""
+    directory = Path(tempfile.mkdtemp(prefix=f"s3mq-chaos-{seed}-racy-"))
+    faults, gap_ms = directory / "faults.toml", random.Random(seed).randrange(20, 100)
+    faults.write_text(toml(seed, [dict(action="racy-condition", delay_ms=gap_ms)]))
+    store, processes = Embedded(binary, directory, faults), []
+    try:
+        store.start(faults)
+        for arguments in (["check"], ["bench", "--rate=100", "--duration=1s", f"--output-dir={directory / 'results'}"]):
+            processes.append(Process(binary, directory, arguments[0], arguments, store.environment()))
+        for process in processes:
+            if process.wait(60) != 1 or "is not atomic" not in process.log():
+                raise Failure(f"{process.name} does not refuse it: {last_line(process.err)}")
+    except Failure as error:
+        sys.exit(f"a store with racy conditions: {error}; its files: {directory}")
+    finally:
+        for process in [*processes, *store.processes]:
+            process.end()
+    shutil.rmtree(directory)
+    print(f"a store that writes {gap_ms} ms after it has checked a condition is refused\n")
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     add_binary_option(parser)
@@ -284,6 +307,7 @@ def main():
         parser.error("--store proxy needs a store: set MINIO_S3_ENDPOINT and its fellows")
     stores = {"embedded": [Embedded], "proxy": [Proxied], "both": [Embedded, Proxied]}[arguments.store]
     fired, violent, rows, failed = collections.Counter(), collections.Counter(), [], 0
+    refuse_racy_store(arguments.binary, arguments.seed)
     print("| seed | store | kind | rate/s | faults fired | killed, frozen | versions | said to be committed | in the table | received "
           "| longest stall s | recovery s | result |")  # fmt: skip
     print("|---|---|---|---|---|---|---|---|---|---|---|---|---|", flush=True)

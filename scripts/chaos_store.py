@@ -49,6 +49,11 @@ def draw_faults(rng):
     return rng.sample(catalogue, rng.randrange(2, 6))
 
 
+def draw_omissions(rng):
+    """Listings that lack keys which were overwritten, as those of a MinIO cluster do. Every round has them."""
+    return dict(probability=rng.uniform(0.1, 0.5), action="omit", overwritten=True, keys=rng.choice([1, 1000]))
+
+
 def toml(seed, rules):
     lines = [f"seed = {seed}"]
     for rule in rules:
