@@ -10,7 +10,7 @@ use super::{BUCKET, TestServer, config, sdk};
 const ENTRY: &str = "q/_delta_log/00000000000000000000.json";
 const DATA: &str = "q/part-1.parquet";
 
-/// The kinds of requests that a queue makes, as `docs/calibration.md` has their rules.
+/// The kinds of requests that a queue makes.
 const DATA_PUT: &str = "method = 'PUT'\nkey = '*/part-*.parquet'";
 const COMMIT_PUT: &str = "method = 'PUT'\nkey = '*/_delta_log/*.json'";
 const COMMIT_GET: &str = "method = 'GET'\nkey = '*/_delta_log/*.json'";
