@@ -37,6 +37,11 @@ impl Layer {
     pub(super) const ALL: [Self; Self::COUNT] =
         [Self::RawSdk, Self::Raw, Self::Queue, Self::Service, Self::Exclusive, Self::KeyShared];
 
+    /// Whether its figures mean anything in this build. The SDK is optimized only with `optimized.toml`.
+    pub(super) fn has_figures(self) -> bool {
+        self != Self::RawSdk || option_env!("S3MQ_BUILD_OPTIMIZED_SDK").is_some()
+    }
+
     /// Its name in results and prefixes.
     pub(super) fn name(self) -> &'static str {
         match self {

@@ -83,6 +83,10 @@ struct Args {
     #[arg(long, value_name = "FILE")]
     page: Option<PathBuf>,
 
+    /// Measure nothing: make the tables from the results in --output
+    #[arg(long)]
+    stored: bool,
+
     /// Where in the bucket to write, at PREFIX/{layer}: nothing but objects of s3mq may be there, which are deleted
     /// before and after
     #[arg(long, value_name = "PREFIX", default_value = "adhoc/s3-messaging/layers")]
@@ -110,33 +114,17 @@ fn main() -> ExitCode {
 async fn run(args: Args) -> Result<Exit, Failure> {
     let args = Arc::new(args);
     args.check()?;
-    let remote = (!args.is_embedded()).then(|| args.storage.resolve(None)).transpose()?;
     // Checks the files first, so that a failure doesn't come after minutes of measuring.
-    let code_cost = kept_code_cost(&args.output)?;
     let mut page = None;
     if let Some(path) = &args.page {
         page = Some((path, given_file::read("--page", path, page::around_the_tables)?));
         prepare_file(path).map_err(|error| cannot_use("--page", path, &error))?;
     }
-    prepare_file(&args.output).map_err(|error| cannot_use("--output", &args.output, &error))?;
-
-    let stop = signals::watch(false)?;
-    let (own, config) = match remote {
-        Some(config) => (None, config),
-        None => own_store::start(&args.storage.deadlines).await.map(|(own, config)| (Some(own), config))?,
+    let report = if args.stored {
+        given_file::read("--output", &args.output, |text| serde_json::from_str(text))?
+    } else {
+        measure_and_store(&args).await?
     };
-    let measured = measure(&args, config, stop).await;
-    if let Some(mut own) = own {
-        // Closes the store's standard input, which ends it. After the timeout, dropping the handle kills it.
-        let _ = timeout(GRACE, own.wait()).await;
-    }
-    let report = Report { code_cost, ..measured? };
-
-    let cannot_write =
-        |what: &str, error: &dyn Display| Failure::runtime(format!("cannot write {what}: {error}"));
-    let json = serde_json::to_string_pretty(&report).map_err(|error| cannot_write("results", &error))?;
-    PartialFile::write_whole(&args.output, format!("{json}\n").as_bytes())
-        .map_err(|error| cannot_write("results", &error))?;
     let tables = page::tables(&report);
     if let Some((path, (head, tail))) = page {
         PartialFile::write_whole(path, format!("{head}{tables}{tail}").as_bytes())
@@ -145,6 +133,33 @@ async fn run(args: Args) -> Result<Exit, Failure> {
     say(tables.trim_end());
     say(&format!("results: {}", args.output.display()));
     Ok(Exit::Ok)
+}
+
+fn cannot_write(what: &str, error: &dyn Display) -> Failure {
+    Failure::runtime(format!("cannot write {what}: {error}"))
+}
+
+async fn measure_and_store(args: &Arc<Args>) -> Result<Report, Failure> {
+    let remote = (!args.is_embedded()).then(|| args.storage.resolve(None)).transpose()?;
+    let code_cost = kept_code_cost(&args.output)?;
+    prepare_file(&args.output).map_err(|error| cannot_use("--output", &args.output, &error))?;
+
+    let stop = signals::watch(false)?;
+    let (own, config) = match remote {
+        Some(config) => (None, config),
+        None => own_store::start(&args.storage.deadlines).await.map(|(own, config)| (Some(own), config))?,
+    };
+    let measured = measure(args, config, stop).await;
+    if let Some(mut own) = own {
+        // Closes the store's standard input, which ends it. After the timeout, dropping the handle kills it.
+        let _ = timeout(GRACE, own.wait()).await;
+    }
+    let report = Report { code_cost, ..measured? };
+
+    let json = serde_json::to_string_pretty(&report).map_err(|error| cannot_write("results", &error))?;
+    PartialFile::write_whole(&args.output, format!("{json}\n").as_bytes())
+        .map_err(|error| cannot_write("results", &error))?;
+    Ok(report)
 }
 
 /// Measures all layers while it holds the lock of the prefix. The objects are deleted afterwards, unless a layer fails or

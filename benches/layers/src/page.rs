@@ -1,13 +1,14 @@
 //! The tables of docs/layers.md, made from the results alone.
 
 use super::figures::{Comparison, Metric, Row};
+use super::job::Layer;
 use super::report::{Build, Report};
 use s3mq::machine::Machine;
 use s3mq::units::grouped;
 
-const BEGIN: &str = "<!-- begin: written by `just layers` from benches/results/layers.json -->\n";
+const BEGIN: &str = "<!-- begin: written by `just figures layers` -->\n";
 const END: &str = "<!-- end -->\n";
-const COLUMNS: &str = "flood messages/s | flood CPU us/message | paced p50 - i/2, ms | paced p50, ms | \
+const COLUMNS: &str = "flood messages/s | flood CPU us/message | paced p50 less waiting, ms | paced p50, ms | \
                        paced p99, ms | paced CPU us/message |";
 
 /// The text of a page before and after its tables, including the marks around them.
@@ -32,12 +33,21 @@ pub(super) fn tables(report: &Report) -> String {
     });
     let (before, after): (Vec<_>, Vec<_>) = report.round_trip.iter().partition(|row| row.when == "before");
     let round_trips = before.iter().zip(after).map(|(before, after)| {
-        let (body_bytes, request) = (grouped(before.body_bytes as u64), &before.request);
+        let request = &before.request;
+        let body_bytes = match request.as_str() {
+            "conditional PUT" => "1".to_owned(),
+            "absent GET" => "none".to_owned(),
+            _ => grouped(before.body_bytes as u64),
+        };
         let p50s = format!("{} | {}", ms(before.p50_us), ms(after.p50_us));
         let p99s = format!("{} | {}", ms(before.p99_us), ms(after.p99_us));
         format!("| {request} | {body_bytes} | {p50s} | {p99s} |")
     });
     let mut text = format!("\n{}\n\n", describe(report));
+    if report.layers.iter().all(|row| row.layer != Layer::RawSdk) {
+        text +=
+            "`raw_sdk` is left out, since this build doesn't optimize the AWS SDK; `just layers` does.\n\n";
+    }
     text +=
         &table("Median (best to worst round); `*` is store-bound:", &format!("| layer | {COLUMNS}"), layers);
     text += &table(
@@ -46,7 +56,7 @@ pub(super) fn tables(report: &Report) -> String {
         pairs,
     );
     text += &table(
-        "The store's own round trips, one after the other:",
+        "The store's own round trips, one at a time, before and after the rounds:",
         "| request | body, bytes | p50 before, ms | p50 after, ms | p99 before, ms | p99 after, ms |",
         round_trips,
     );
@@ -74,7 +84,7 @@ fn describe(report: &Report) -> String {
         "{processors} processors ({cpu}), {} GiB, {os}; store: {server}{store}; s3mq {version}, {rustc}, flags: {flags}; \
          delta-rs {deltalake}, object_store {object_store}, aws-sdk-s3 {aws_sdk_s3}.\n\n\
          Messages of {} bytes. Flood: {flood_messages} messages in batches of {batch_messages}. Paced: {} messages a \
-         second, commits every {} ms, half of which is left out of `p50 - i/2`. {} rounds; polling every {} ms.",
+         second, commits every {} ms. {} rounds; polling every {} ms.",
         machine.memory_bytes >> 30,
         job.message_bytes,
         job.rate,
@@ -109,7 +119,6 @@ mod tests {
     use std::fs;
     use std::path::Path;
 
-    use super::super::job::Layer;
     use super::*;
 
     fn committed(name: &str) -> String {
@@ -128,7 +137,7 @@ mod tests {
     #[test]
     fn the_committed_page_shows_the_committed_results() {
         let page = committed("docs/layers.md");
-        assert!(anew(&page, &report()) == page, "run `just layers`, or write the page anew");
+        assert!(anew(&page, &report()) == page, "run `just layers --stored`");
     }
 
     #[test]

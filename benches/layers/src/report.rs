@@ -151,8 +151,12 @@ impl Report {
                 max_batches_ahead: flood.job.max_ahead(),
             },
             round_trip,
-            comparisons: PAIRS.into_iter().flat_map(compare_all).collect(),
-            layers: layers.into_iter().flatten().collect(),
+            comparisons: PAIRS
+                .into_iter()
+                .filter(|(upper, _)| upper.has_figures())
+                .flat_map(compare_all)
+                .collect(),
+            layers: layers.into_iter().flatten().filter(|row| row.layer.has_figures()).collect(),
             code_cost: None,
         }
     }

@@ -116,7 +116,14 @@ impl Bench<'_> {
             let layers = Layer::ALL.len();
             for layer in (0..layers).map(|i| Layer::ALL[(round + i) % layers]) {
                 let outcome = self.carry(layer, &job).await?;
-                self.say(&format!("{name}, round {}: {}, {}", round + 1, layer.name(), in_words(&outcome)));
+                if layer.has_figures() {
+                    self.say(&format!(
+                        "{name}, round {}: {}, {}",
+                        round + 1,
+                        layer.name(),
+                        in_words(&outcome)
+                    ));
+                }
                 outcomes[layer as usize].push(outcome);
             }
         }

@@ -15,12 +15,12 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 const SMALL: &str = "--rounds 1 --seconds 0.2 --rate 2000 --batch-messages 500 --output results/layers.json";
-const LAYERS: [&str; 6] = ["raw_sdk", "raw", "queue", "service", "exclusive", "key_shared"];
-const PAIRS: [[&str; 2]; 6] = [
+/// Without `raw_sdk`, since the tests' build doesn't optimize the SDK.
+const LAYERS: [&str; 5] = ["raw", "queue", "service", "exclusive", "key_shared"];
+const PAIRS: [[&str; 2]; 5] = [
     ["queue", "raw"],
     ["service", "raw"],
     ["service", "queue"],
-    ["raw_sdk", "raw"],
     ["exclusive", "queue"],
     ["key_shared", "queue"],
 ];
@@ -146,6 +146,13 @@ async fn what_is_not_measured_here_is_carried_over_and_the_page_is_made_anew() {
     let page = layers.read("page.md");
     assert!(page.starts_with("before\n<!-- ") && page.ends_with("\n<!-- end -->\nafter\n"), "{page}");
     assert!(page.contains("| `queue` to `raw` | indistinguishable"), "{page}");
+    assert!(page.contains("`raw_sdk` is left out") && !page.contains("| `raw_sdk`"), "{page}");
+
+    // Without the store, the stored results give the same page.
+    fs::write(layers.directory.path().join("page.md"), page.replace("indistinguishable", "old")).unwrap();
+    layers.command.env_clear().arg("--stored");
+    layers.run(0);
+    assert_eq!(layers.read("page.md"), page);
 }
 
 #[test]
