@@ -1,4 +1,4 @@
-//! The broker's delays show in the latency, and the client's don't. scripts/kafka_calibration.py has the fine figures.
+//! The broker's delays show in the latency, and the client's don't. `just figures kafka` has the fine figures.
 
 use std::time::Duration;
 
