@@ -1,4 +1,5 @@
-//! Prints a queue's messages until its producer ends: `cargo run --release --example consumer -- queues/greetings`.
+//! Prints a queue's batches until its producer ends, through the low-level interface:
+//! `cargo run --release --example consumer -- queues/greetings`.
 //!
 //! Reads MINIO_S3_ENDPOINT, MINIO_S3_BUCKET, MINIO_S3_ACCESS_KEY and MINIO_S3_SECRET_ACCESS_KEY, which
 //! `s3mq serve` prints.

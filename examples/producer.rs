@@ -1,4 +1,4 @@
-//! Sends ten messages into a queue: `cargo run --release --example producer -- queues/greetings`.
+//! Appends a whole batch through the low-level interface: `cargo run --release --example producer -- queues/greetings`.
 //!
 //! Reads MINIO_S3_ENDPOINT, MINIO_S3_BUCKET, MINIO_S3_ACCESS_KEY and MINIO_S3_SECRET_ACCESS_KEY, which
 //! `s3mq serve` prints.

@@ -1,4 +1,4 @@
-//! Prints a queue's messages until its producer ends, and those alone that it hasn't printed before:
+//! Works off the backlog of a subscription, so that each run prints what no earlier one has:
 //! `cargo run --release --example subscription -- queues/greetings`.
 //!
 //! Reads MINIO_S3_ENDPOINT, MINIO_S3_BUCKET, MINIO_S3_ACCESS_KEY and MINIO_S3_SECRET_ACCESS_KEY, which
@@ -7,9 +7,7 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use s3mq_queue::storage::{Backend, Config, Overrides, Store};
-use s3mq_queue::{Delivery, Lake, Subscription, SubscriptionOptions};
-use tokio::time::timeout;
+use s3mq_queue::{ErrorKind, Queue};
 
 #[tokio::main]
 async fn main() -> ExitCode {
@@ -24,27 +22,23 @@ async fn main() -> ExitCode {
 
 async fn run() -> Result<(), Box<dyn std::error::Error>> {
     let path = std::env::args().nth(1).ok_or("usage: subscription PATH")?;
-    let config = Config::resolve(Backend::Minio, &Overrides::default(), |name| std::env::var(name).ok())?;
-    let lake = Lake::new(&Store::connect(config).await?, path.parse()?)?;
-
-    let options = SubscriptionOptions::default();
-    let mut subscription = Subscription::open(&lake, "printer".parse()?, options).await?;
-    // As long as its producer hasn't ended, or something is left.
-    while subscription.ended_streams() == 0 || !subscription.is_drained().await? {
-        // A commit without messages may come after the last one.
-        let Ok(delivery) = timeout(Duration::from_secs(1), subscription.receive(100)).await else { continue };
-        match delivery? {
-            Delivery::Messages(messages) => {
-                messages.iter().for_each(|message| println!("{}", String::from_utf8_lossy(message)));
-                subscription.ack(&messages);
+    let queue = Queue::open(&path).await?;
+    let mut printer = queue.subscription("printer").open().await?;
+    loop {
+        match printer.receive_timeout(Duration::from_millis(200)).await {
+            Ok(Some(message)) => {
+                println!("{}", String::from_utf8_lossy(message.data()));
+                message.ack();
             }
-            Delivery::Lost(file) => eprintln!("{file}"),
-            Delivery::Removed(versions) => {
-                eprintln!("versions {versions:?} were removed before they were printed")
+            Ok(None) => {
+                // The statistics are of what is saved.
+                printer.flush().await?;
+                if queue.statistics("printer").await?.backlog == 0 {
+                    return Ok(printer.close().await?);
+                }
             }
-            Delivery::End(_) => {}
+            Err(error) if error.kind() == ErrorKind::Lost => eprintln!("{error}"),
+            Err(error) => return Err(error.into()),
         }
     }
-    subscription.close().await?;
-    Ok(())
 }

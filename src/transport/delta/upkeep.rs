@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::process::Stdio;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -12,7 +11,7 @@ use crate::launch::child::Child;
 use crate::model::events::{Event, Requests};
 use crate::model::units::Seconds;
 use crate::output::console::{say_json, warn};
-use s3mq_queue::{CheckpointAnswer, CheckpointBy, QueueError};
+use s3mq_queue::{CheckpointAnswer, CheckpointBy, QueueError, RetentionOptions};
 
 /// The command line of `command`, with the `flags` that name the table and its store.
 fn line(command: &str, flags: &[String]) -> Vec<String> {
@@ -68,7 +67,7 @@ fn failed(problem: String) -> CheckpointAnswer {
 pub(super) async fn retain(flags: Vec<String>, retention: Seconds) {
     let mut arguments = line("maintain", &flags);
     arguments.push(format!("--retention={retention}"));
-    let every = (retention.as_duration() / 10).clamp(Duration::from_secs(5), Duration::from_secs(3600));
+    let every = RetentionOptions::pause_for(retention.as_duration());
     loop {
         tokio::time::sleep(every).await;
         if let Err(error) = round_of_a_process(&arguments).await {

@@ -23,6 +23,15 @@ pub(crate) struct Keys {
     pub text: String,
     /// The offset at which each key ends, after a leading 0.
     pub offsets: Vec<i32>,
+    /// The indexes of the messages that have none.
+    pub absent: Vec<usize>,
+}
+
+impl Keys {
+    /// For a batch whose first `messages` have no key.
+    fn after(messages: usize) -> Self {
+        Self { text: String::new(), offsets: vec![0; messages + 1], absent: (0..messages).collect() }
+    }
 }
 
 impl Batch {
@@ -52,10 +61,24 @@ impl Batch {
     /// Sets the key of the message that was pushed last. Either all messages of a batch have a key, or none: the producer
     /// refuses a mixture. The producer must be opened with [`OptionalColumn::Key`](crate::OptionalColumn::Key).
     pub fn push_key(&mut self, key: impl Display) {
-        let keys = self.keys.get_or_insert_with(|| Keys { text: String::new(), offsets: vec![0] });
+        let keys = self.keys.get_or_insert_with(|| Keys::after(0));
         // Writing to a `String` can't fail.
         let _ = write!(keys.text, "{key}");
         keys.offsets.push(keys.text.len() as i32);
+    }
+
+    /// Adds a message with or without a key. These may be mixed.
+    pub(crate) fn push_keyed(&mut self, key: Option<&str>, message: &[u8]) {
+        let index = self.len();
+        self.push(message);
+        if key.is_some() || self.keys.is_some() {
+            let keys = self.keys.get_or_insert_with(|| Keys::after(index));
+            match key {
+                Some(key) => keys.text.push_str(key),
+                None => keys.absent.push(index),
+            }
+            keys.offsets.push(keys.text.len() as i32);
+        }
     }
 
     /// Sets when the message that was pushed last was due, in Unix microseconds, for consumers that measure latency. As
@@ -86,7 +109,8 @@ impl Batch {
 
     /// The key of a message, if it has one.
     pub fn key(&self, index: usize) -> Option<&str> {
-        let Keys { text, offsets } = self.keys.as_ref()?;
+        let Keys { text, offsets, .. } =
+            self.keys.as_ref().filter(|keys| keys.absent.binary_search(&index).is_err())?;
         text.get(*offsets.get(index)? as usize..*offsets.get(index + 1)? as usize)
     }
 

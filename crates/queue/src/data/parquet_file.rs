@@ -122,7 +122,9 @@ pub(crate) fn encode(
     ];
     let keys = batch.keys.map(|keys| -> (&str, ArrayRef) {
         let offsets = OffsetBuffer::new(ScalarBuffer::from(keys.offsets));
-        (KEY, Arc::new(StringArray::new(offsets, Buffer::from_vec(keys.text.into_bytes()), None)))
+        let has_key = |row| keys.absent.binary_search(&row).is_err();
+        let nulls = (!keys.absent.is_empty()).then(|| (0..rows).map(has_key).collect());
+        (KEY, Arc::new(StringArray::new(offsets, Buffer::from_vec(keys.text.into_bytes()), nulls)))
     });
     let due_us = (!batch.due_us.is_empty())
         .then(|| -> (&str, ArrayRef) { (DUE_US, Arc::new(Int64Array::from(batch.due_us))) });

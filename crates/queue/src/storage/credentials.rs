@@ -13,17 +13,28 @@ use tokio::sync::Mutex;
 
 use super::config::{Config, Credentials};
 use super::error::StorageError;
+use super::variables::Variables;
 
-pub(super) async fn provider(config: &Config) -> Result<SharedCredentialsProvider, StorageError> {
+pub(super) async fn provider(
+    config: &Config,
+    variables: &Variables,
+) -> Result<SharedCredentialsProvider, StorageError> {
     let provider = match &config.credentials {
         Credentials::Static { access_key, secret_key } => {
             SharedCredentialsProvider::new(aws_credential_types::Credentials::new(
                 access_key,
                 secret_key,
-                session_token(access_key),
+                session_token(access_key, variables),
                 None,
                 "s3mq configuration",
             ))
+        }
+        // The chain would prefer the keys of the environment.
+        Credentials::Chain if let Some(profile) = variables.given("AWS_PROFILE") => {
+            let of_profile = aws_config::profile::ProfileFileCredentialsProvider::builder();
+            let region = Some(aws_sdk_s3::config::Region::new(config.region.clone()));
+            let settings = aws_config::provider_config::ProviderConfig::default().with_region(region);
+            SharedCredentialsProvider::new(of_profile.configure(&settings).profile_name(profile).build())
         }
         Credentials::Chain => {
             let chain = aws_config::default_provider::credentials::DefaultCredentialsChain::builder()
@@ -55,13 +66,13 @@ error => super::one_line(&error),
 }
 
 /// The token that the environment has beside this access key. That of another key would get requests refused.
-fn session_token(access_key: &str) -> Option<String> {
+fn session_token(access_key: &str, variables: &Variables) -> Option<String> {
     let pairs = [
         ("MINIO_S3_ACCESS_KEY", "MINIO_S3_SESSION_TOKEN"),
         ("AWS_S3_ACCESS_KEY", "AWS_S3_SESSION_TOKEN"),
         ("AWS_ACCESS_KEY_ID", "AWS_SESSION_TOKEN"),
     ];
-    let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
+    let variable = |name| variables.get(name);
     pairs
         .into_iter()
         .filter(|(key, _)| variable(*key).as_deref() == Some(access_key))

@@ -23,6 +23,7 @@ mod retry;
 mod round_trips;
 mod store_clock;
 mod uploads;
+mod variables;
 mod xml;
 
 use std::future::Future;
@@ -43,7 +44,7 @@ pub use admin::Admin;
 pub use availability::{Availability, AvailableTime, Outage, StoreStalls};
 pub use config::{Addressing, Backend, Config, ConfigError, Credentials, Overrides};
 pub use counting::{RequestRow, Requests};
-pub(crate) use error::{CHECK, advice};
+pub(crate) use error::{CHECK, Diagnosis, advice};
 pub use error::{StorageError, one_line};
 pub(crate) use hedge::Hedge;
 #[cfg(test)]
@@ -60,11 +61,13 @@ pub(crate) use retry::{Backoff, MAX_BACKOFF, RequestFailed, counting_attempts};
 pub use round_trips::{RoundTrip, Trip, advice_on_slow_gets, round_trips, round_trips_of};
 pub use store_clock::StoreClock;
 pub use uploads::UploadSettings;
+pub(crate) use variables::Variables;
 
 /// A connection to one bucket: the two clients, and the counts of their requests. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Store {
     config: Arc<Config>,
+    variables: Arc<Variables>,
     objects: Arc<dyn ObjectStore>,
     retrying: RetryingStore,
     admin: Admin,
@@ -87,16 +90,21 @@ impl Store {
     /// Builds the clients. Sends nothing to the store, but may ask the AWS default chain for credentials. Fails if no
     /// credentials can be found, or if a client refuses the configuration.
     pub async fn connect(config: Config) -> Result<Self, StorageError> {
-        Self::connect_observed(config, None).await
+        Self::connect_with(config, Arc::default(), None).await
     }
 
-    /// Like [`Store::connect`], but `reads` limits and observes the GETs of the queue's client.
-    pub(crate) async fn connect_observed(
+    /// Another connection to the same store, on which `reads` limits and observes the GETs of the queue's client.
+    pub(crate) async fn connect_observed(&self, reads: ObservedReads) -> Result<Self, StorageError> {
+        Self::connect_with(self.config().clone(), self.variables.clone(), Some(reads)).await
+    }
+
+    pub(crate) async fn connect_with(
         config: Config,
+        variables: Arc<Variables>,
         reads: Option<ObservedReads>,
     ) -> Result<Self, StorageError> {
         let requests = Arc::new(RequestCounts::default());
-        let provider = credentials::provider(&config).await?;
+        let provider = credentials::provider(&config, &variables).await?;
         let keys = Arc::new(credentials::ForObjectStore::new(provider.clone()));
         let mut client =
             HttpClient::new(CountingService { inner: http::client(&config)?, counts: requests.clone() });
@@ -120,7 +128,7 @@ impl Store {
         if let Some(endpoint) = config.bucket_endpoint() {
             builder = builder.with_endpoint(endpoint);
         }
-        let uploads = UploadSettings::from_env().map_err(StorageError::Other)?;
+        let uploads = UploadSettings::of(&variables).map_err(StorageError::Other)?;
         let objects = uploads
             .apply(builder)
             .and_then(AmazonS3Builder::build)
@@ -162,6 +170,7 @@ impl Store {
             retrying: objects.clone(),
             objects: Arc::new(objects),
             config,
+            variables,
             requests,
             hedges: true,
             listens: true,

@@ -2,6 +2,8 @@
 
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 
+use super::variables::Variables;
+
 const ENCRYPTION: &str = "AWS_SERVER_SIDE_ENCRYPTION";
 const KMS_KEY: &str = "AWS_SSE_KMS_KEY_ID";
 const BUCKET_KEY: &str = "AWS_SSE_BUCKET_KEY_ENABLED";
@@ -15,7 +17,11 @@ pub struct UploadSettings(Vec<(&'static str, String)>);
 impl UploadSettings {
     /// The settings of every connection of this process. The error names the variable that is wrong.
     pub fn from_env() -> Result<Self, String> {
-        let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
+        Self::of(&Variables::default())
+    }
+
+    pub(crate) fn of(variables: &Variables) -> Result<Self, String> {
+        let variable = |name| variables.get(name);
         let choice = |name, values: &[&'static str]| {
             let Some(given) = variable(name) else { return Ok(None) };
             let found = values.iter().copied().find(|value| value.eq_ignore_ascii_case(given.trim()));

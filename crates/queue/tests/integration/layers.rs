@@ -12,6 +12,7 @@ const LAYERS: &[&[&str]] = &[
     &["produce", "consume"],
     &["subscription"],
     &["retention"],
+    &["queue"],
     &["lib", "fuzz", "hot", "simulation"],
 ];
 

@@ -6,6 +6,7 @@
 mod common;
 mod cancellation;
 mod faults;
+mod front_door;
 mod layers;
 mod lease;
 mod queue;

@@ -15,7 +15,7 @@ use super::{CheckpointAnswer, CheckpointOptions};
 use crate::error::QueueError;
 use crate::log::kernel::engine;
 use crate::log::lake::Lake;
-use crate::storage::{ObservedReads, Requests, Store};
+use crate::storage::{ObservedReads, Requests};
 use crate::table::open::{protocol_and_metadata, snapshot};
 use crate::table::ownership::check_writable;
 
@@ -68,7 +68,7 @@ fn on_this_thread(
     let (call, mut calls) = mpsc::channel::<()>(1);
     runtime.block_on(async {
         let made = async move {
-            let store = Store::connect_observed(lake.store().config().clone(), Some(reads.clone())).await;
+            let store = lake.store().connect_observed(reads.clone()).await;
             let store = store.map_err(|error| nothing(error.to_string()))?;
             let made = match Lake::new(&store, lake.prefix().clone()) {
                 Ok(own) => store

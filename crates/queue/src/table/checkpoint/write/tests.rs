@@ -135,7 +135,7 @@ async fn a_checkpoint_that_would_lack_files_does_not_appear() {
     let before = log_of(&lake).await;
     let entries = Arc::new(EntriesRead::default());
     let reads = ObservedReads::new(1, entries.clone());
-    let store = Store::connect_observed(lake.store().config().clone(), Some(reads)).await.unwrap();
+    let store = lake.store().connect_observed(reads).await.unwrap();
     let place = Lake::new(&store, lake.prefix().clone()).unwrap();
     let refused = spawn_blocking(move || {
         let (engine, snapshot) = (place.log().engine(None), snapshot(&place, Some(14)).unwrap());

@@ -1,0 +1,119 @@
+//! The consumer without a subscription.
+
+use std::time::Duration;
+
+use super::{Error, ErrorKind, Message, Queue, check_duration, resolve};
+use crate::consume::consumer::{Consumer, ConsumerOptions};
+use crate::consume::discovery::Poll;
+use crate::consume::received::{Received, ReceivedBatch};
+use crate::consume::start_at::StartAt;
+
+/// The options of a [`QueueConsumer`].
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct ConsumerBuilder {
+    pub(super) queue: Queue,
+    pub(super) start: StartAt,
+    options: ConsumerOptions,
+}
+
+impl ConsumerBuilder {
+    pub(super) fn new(queue: Queue) -> Self {
+        Self { queue, start: StartAt::default(), options: ConsumerOptions::default() }
+    }
+
+    /// Where to begin; with the oldest message by default. A time before that one is logged as a warning.
+    pub fn start(self, start: StartAt) -> Self {
+        Self { start, ..self }
+    }
+
+    /// The producers' commit interval, by which the log is polled until the actual one is learned; 1 s by default.
+    pub fn commit_interval(mut self, interval: Duration) -> Self {
+        // Producers without an interval would have an idle log polled every millisecond.
+        self.options.poll = Poll::Adaptive { expected: interval.max(Duration::from_millis(10)) };
+        self
+    }
+
+    /// Polls the log at this fixed interval, instead of when a commit is due or notified.
+    pub fn poll_interval(mut self, interval: Duration) -> Self {
+        self.options.poll = Poll::Fixed { interval };
+        self
+    }
+
+    /// How many bytes of data files are fetched ahead; 64 MiB by default.
+    pub fn max_inflight_bytes(mut self, bytes: usize) -> Self {
+        self.options.max_inflight_bytes = bytes.max(1);
+        self
+    }
+
+    /// Reads past a version in which another writer removed rows, instead of failing.
+    pub fn ignore_removes(mut self, ignore_removes: bool) -> Self {
+        self.options.ignore_removes = ignore_removes;
+        self
+    }
+
+    /// The options for reading the table, without the start.
+    pub(super) fn checked(&self) -> Result<ConsumerOptions, Error> {
+        let (name, interval) = match self.options.poll {
+            Poll::Adaptive { expected } => ("commit_interval", expected),
+            Poll::Fixed { interval } => ("poll_interval", interval),
+        };
+        check_duration(name, interval, Duration::from_millis(1)).map(|()| self.options.clone())
+    }
+
+    /// Opens the consumer. If there is no table yet, it waits for one.
+    pub async fn open(self) -> Result<QueueConsumer, Error> {
+        let (options, lake) = (self.checked()?, self.queue.lake.with_keys().bound());
+        let options = ConsumerOptions { start: resolve(self.start, &lake).await?, ..options };
+        let consumer = Consumer::open(&lake, options).await.map_err(Error::of_queue)?;
+        Ok(QueueConsumer { consumer, rest: None, failure: None })
+    }
+}
+
+/// Receives all messages of a queue, in the order of their commits. All of its calls are cancel safe.
+///
+/// After an error of the kind [`ErrorKind::Lost`] it goes on. Any other error is returned by all later calls.
+#[derive(Debug)]
+pub struct QueueConsumer {
+    consumer: Consumer,
+    /// A batch, and the index of its next message.
+    rest: Option<(ReceivedBatch, usize)>,
+    failure: Option<Error>,
+}
+
+impl QueueConsumer {
+    /// Waits for the next message.
+    pub async fn receive(&mut self) -> Result<Message, Error> {
+        loop {
+            if let Some(message) = self.receive_batch(1).await?.pop() {
+                return Ok(message);
+            }
+        }
+    }
+
+    /// Like [`receive`](Self::receive), but returns `None` if no message came in this time.
+    pub async fn receive_timeout(&mut self, timeout: Duration) -> Result<Option<Message>, Error> {
+        tokio::time::timeout(timeout, self.receive()).await.ok().transpose()
+    }
+
+    /// Waits for the next message, and returns it with those that follow in its data file, `max` at most.
+    pub async fn receive_batch(&mut self, max: usize) -> Result<Vec<Message>, Error> {
+        loop {
+            if let Some(failure) = &self.failure {
+                return Err(failure.clone());
+            }
+            if let Some((batch, next)) = self.rest.take().filter(|(batch, next)| *next < batch.len()) {
+                let end = batch.len().min(next.saturating_add(max.max(1)));
+                let messages = Message::of_part(&batch.part(next..end)).collect();
+                self.rest = Some((batch, end));
+                return Ok(messages);
+            }
+            match self.consumer.next().await {
+                Ok(Received::Batch(batch)) => self.rest = Some((batch, 0)),
+                Ok(Received::Lost(file)) => return Err(Error::new(ErrorKind::Lost, file.to_string())),
+                Ok(Received::End(_)) => {}
+                Err(error) => self.failure = Some(Error::of_queue(error)),
+            }
+        }
+    }
+}

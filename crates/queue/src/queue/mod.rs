@@ -1,0 +1,147 @@
+//! The front door: a [`Queue`], and the producers, consumers and subscriptions that it opens. Its types can all grow, and
+//! none of them is a dependency's.
+
+mod consumer;
+mod error;
+mod message;
+mod options;
+mod producer;
+mod producer_builder;
+mod subscription;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::OnceCell;
+
+pub use self::consumer::{ConsumerBuilder, QueueConsumer};
+pub use self::error::{Error, ErrorKind};
+pub use self::message::Message;
+pub use self::options::QueueBuilder;
+pub use self::producer::{Confirmation, QueueProducer};
+pub use self::producer_builder::ProducerBuilder;
+pub use self::subscription::{QueueSubscription, Statistics, SubscriptionBuilder};
+use crate::consume::consumer::Start;
+use crate::consume::position::Position;
+use crate::consume::start_at::StartAt;
+use crate::log::lake::Lake;
+use crate::log::subscription_keys::SubscriptionName;
+use crate::storage::{Needs, preflight_for};
+use crate::subscription::{delete_subscription, list_subscriptions, seek_subscription, subscription_stats};
+
+/// A queue: the place of one table. Cheap to clone; clones share their connections. It needs a tokio runtime.
+#[derive(Clone, Debug)]
+pub struct Queue {
+    lake: Lake,
+    /// Set once the store has shown that it keeps to the conditions of PUTs.
+    is_checked: Arc<OnceCell<()>>,
+}
+
+impl Queue {
+    /// Connects to the queue at `s3://BUCKET/PATH`, or at a `PATH` within the bucket of `MINIO_S3_BUCKET` or
+    /// `AWS_S3_BUCKET`. Fails unless the store answers and accepts the credentials. The table need not exist yet.
+    ///
+    /// If `MINIO_S3_ENDPOINT` is set, that is the store, with the keys in `MINIO_S3_ACCESS_KEY` and
+    /// `MINIO_S3_SECRET_ACCESS_KEY`. Otherwise the standard `AWS_*` variables and profiles apply.
+    pub async fn open(url: &str) -> Result<Self, Error> {
+        Self::builder(url).open().await
+    }
+
+    /// Like [`Queue::open`], with options that take precedence over the variables.
+    pub fn builder(url: &str) -> QueueBuilder {
+        QueueBuilder::new(url)
+    }
+
+    /// For the `s3mq` command, which connects and runs the preflight by itself.
+    #[doc(hidden)]
+    pub fn of_checked(lake: Lake) -> Self {
+        Self { lake, is_checked: Arc::new(OnceCell::new_with(Some(()))) }
+    }
+
+    /// The table's place, as `s3://BUCKET/PATH`.
+    pub fn url(&self) -> String {
+        self.lake.describe()
+    }
+
+    /// Prepares a producer.
+    pub fn producer(&self) -> ProducerBuilder {
+        ProducerBuilder::new(self.clone())
+    }
+
+    /// Prepares a consumer, which gets all messages and writes nothing to the store.
+    pub fn consumer(&self) -> ConsumerBuilder {
+        ConsumerBuilder::new(self.clone())
+    }
+
+    /// Prepares a consumer of a subscription, which stores what was acknowledged. A name has up to 100 letters, digits,
+    /// `-`, `_` and `.`.
+    pub fn subscription(&self, name: &str) -> SubscriptionBuilder {
+        SubscriptionBuilder::new(self.clone(), name)
+    }
+
+    /// The queue of the messages that exceeded [`SubscriptionBuilder::max_redeliveries`], at `PATH-dead-letter`.
+    pub fn dead_letters(&self) -> Result<Self, Error> {
+        let prefix = format!("{}-dead-letter", self.lake.prefix()).parse().map_err(Error::invalid)?;
+        let lake = Lake::new(self.lake.store(), prefix).map_err(Error::of_queue)?;
+        Ok(Self { lake, is_checked: self.is_checked.clone() })
+    }
+
+    /// The names of its subscriptions.
+    pub async fn subscriptions(&self) -> Result<Vec<String>, Error> {
+        let names = list_subscriptions(&self.lake).await.map_err(Error::of_subscription)?;
+        Ok(names.iter().map(ToString::to_string).collect())
+    }
+
+    /// The state of a subscription, as its consumers last saved it.
+    pub async fn statistics(&self, subscription: &str) -> Result<Statistics, Error> {
+        let stats = subscription_stats(&self.lake, &name_of(subscription)?).await;
+        stats.map(Statistics::of).map_err(Error::of_subscription)
+    }
+
+    /// Moves a subscription that has no consumer. All messages before the returned position count as acknowledged, and none
+    /// from there on.
+    pub async fn seek(&self, subscription: &str, to: StartAt) -> Result<Position, Error> {
+        let (name, lake) = (name_of(subscription)?, self.lake.bound());
+        let start = resolve(to, &lake).await?;
+        seek_subscription(&lake, &name, start).await.map_err(Error::of_subscription)
+    }
+
+    /// Deletes a subscription that has no consumer.
+    pub async fn delete_subscription(&self, subscription: &str) -> Result<(), Error> {
+        delete_subscription(&self.lake, &name_of(subscription)?).await.map_err(Error::of_subscription)
+    }
+
+    /// Runs the preflight before the first write: on a store that ignores conditions, writers overwrite each other.
+    async fn check_store(&self) -> Result<(), Error> {
+        let (store, prefix) = (self.lake.store(), self.lake.prefix());
+        let check = || async { preflight_for(Needs::Write, store, prefix, |_| {}).await.map(drop) };
+        self.is_checked.get_or_try_init(check).await.copied().map_err(Error::of_storage)
+    }
+}
+
+fn name_of(subscription: &str) -> Result<SubscriptionName, Error> {
+    let invalid = |problem| Error::invalid(format!("the subscription's name {subscription:?}: {problem}"));
+    subscription.parse().map_err(invalid)
+}
+
+/// Finds the version of a time, and warns if the log doesn't reach back to it.
+async fn resolve(start: StartAt, lake: &Lake) -> Result<Start, Error> {
+    let resolved = start.resolve(lake).await.map_err(Error::of_queue)?;
+    if let Some(before_oldest) = resolved.before_oldest {
+        tracing::warn!("{before_oldest}");
+    }
+    Ok(resolved.start)
+}
+
+/// The longest duration of an option. Timers overflow with much longer ones.
+const MAX_DURATION: Duration = Duration::from_secs(100 * 365 * 86_400);
+
+/// Refuses a duration below `least`, or too long to calculate with.
+fn check_duration(option: &str, given: Duration, least: Duration) -> Result<(), Error> {
+    match (least..=MAX_DURATION).contains(&given) {
+        true => Ok(()),
+        false => {
+            Err(Error::invalid(format!("{option} is {given:?}; it must be from {least:?} to 100 years")))
+        }
+    }
+}

@@ -1,0 +1,322 @@
+//! The producer of single messages. Callers add to the open batch; a task closes it by the [`Cadence`] and appends it.
+//! While the task waits for the store, the next batch fills, and then callers wait.
+
+use std::collections::VecDeque;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use s3mq_clock::{Anchor, Timer, monotonic_ns};
+use tokio::sync::{Notify, watch};
+use tokio::task::JoinSet;
+
+use super::{Error, ErrorKind};
+use crate::data::batch::Batch;
+use crate::data::columns::OptionalColumn;
+use crate::error::{Obstacle, QueueError};
+use crate::produce::cadence::Cadence;
+use crate::produce::producer::Producer;
+
+/// What the other columns and offsets of a message take while it is encoded. It bounds a batch of tiny messages.
+const ROW_BYTES: usize = 24;
+
+/// Sends messages, and commits them in the order in which they were taken. Tasks may share it.
+///
+/// Call [`close`](QueueProducer::close) at the end. A producer that is dropped commits the rest in the background: errors go
+/// unnoticed, and the end of the runtime cuts it off. After a failure of the store, every call returns that error.
+#[derive(Debug)]
+pub struct QueueProducer(Arc<Shared>);
+
+/// The promise that a message is committed. Await it to learn that, or drop it: [`QueueProducer::flush`] and
+/// [`QueueProducer::close`] report every failure too.
+///
+/// After an error, the message may still have been committed, if the store's answer was lost.
+#[derive(Clone, Debug)]
+pub struct Confirmation {
+    shared: Arc<Shared>,
+    /// How many batches must be committed.
+    batches: u64,
+}
+
+#[derive(Debug)]
+pub(super) struct Rules {
+    pub interval: Duration,
+    pub is_in_group: bool,
+    pub max_batch_bytes: usize,
+    pub has_keys: bool,
+    pub anchor: Anchor,
+    pub place: String,
+}
+
+#[derive(Debug)]
+struct Shared {
+    rules: Rules,
+    state: Mutex<State>,
+    /// Wakes the task.
+    changed: Notify,
+    /// Wakes callers that wait for room.
+    has_room: Notify,
+    /// How many batches are committed.
+    committed: watch::Receiver<u64>,
+    /// How the task ended.
+    outcome: watch::Receiver<Option<Result<(), Error>>>,
+}
+
+#[derive(Debug)]
+struct State {
+    batch: Batch,
+    /// Its size, with keys and [`ROW_BYTES`].
+    batch_bytes: usize,
+    cadence: Cadence,
+    /// Whether the batch is full or flushed, and doesn't wait for the end of its interval.
+    is_urgent: bool,
+    /// Whether no more messages are taken.
+    is_closed: bool,
+    /// How many batches were closed.
+    closed_batches: u64,
+    /// The lengths of the last of them, which aren't known to be committed.
+    uncommitted: VecDeque<u64>,
+    committed_messages: u64,
+}
+
+impl QueueProducer {
+    /// The most bytes of one message, or of those of one call of [`send_all`](Self::send_all).
+    pub const MAX_SEND_BYTES: usize = Batch::MAX_BYTES / 2;
+
+    /// `background` ends with the producer.
+    pub(super) fn start(producer: Producer, rules: Rules, background: JoinSet<()>) -> Self {
+        let (now_ns, interval_ns) = (monotonic_ns(), rules.interval.as_nanos() as u64);
+        let passed_ns = match rules.is_in_group {
+            true => Cadence::into_shared_interval_ns(&rules.anchor, now_ns, interval_ns),
+            false => 0,
+        };
+        let state = Mutex::new(State {
+            batch: Batch::default(),
+            batch_bytes: 0,
+            cadence: Cadence::new(now_ns.saturating_sub(passed_ns), interval_ns),
+            is_urgent: false,
+            is_closed: false,
+            closed_batches: 0,
+            uncommitted: VecDeque::new(),
+            committed_messages: 0,
+        });
+        let ((ended, outcome), committed) = (watch::channel(None), producer.committed());
+        let (changed, has_room) = (Notify::new(), Notify::new());
+        let shared = Arc::new(Shared { rules, state, changed, has_room, committed, outcome });
+        let of_task = shared.clone();
+        tokio::spawn(async move {
+            let outcome = of_task.append_all(producer).await;
+            drop(background);
+            of_task.state.lock().is_closed = true;
+            ended.send_replace(Some(outcome.map_err(Error::of_queue)));
+            of_task.has_room.notify_waiters();
+        });
+        Self(shared)
+    }
+
+    /// Takes a message, and returns before it is committed. It waits only if the store is several batches behind. Cancel
+    /// safe: a call that is dropped sends nothing.
+    pub async fn send(&self, data: impl AsRef<[u8]>) -> Result<Confirmation, Error> {
+        self.send_all([(None, data.as_ref())]).await
+    }
+
+    /// Like [`send`](Self::send), with a key. A `key_shared` subscription delivers the messages of a key in order.
+    pub async fn send_keyed(&self, key: &str, data: impl AsRef<[u8]>) -> Result<Confirmation, Error> {
+        self.send_all([(Some(key), data.as_ref())]).await
+    }
+
+    /// Like [`send`](Self::send) for several messages, each after its key. They are committed together or not at all.
+    pub async fn send_all<'a, Messages>(&self, messages: Messages) -> Result<Confirmation, Error>
+    where
+        Messages: IntoIterator<Item = (Option<&'a str>, &'a [u8])> + Clone,
+    {
+        let shared = &self.0;
+        let (mut bytes, mut has_keys) = (0, false);
+        for (key, data) in messages.clone() {
+            bytes += key.map_or(0, str::len) + data.len() + ROW_BYTES;
+            has_keys |= key.is_some();
+        }
+        if has_keys && !shared.rules.has_keys {
+            return Err(Error::of_queue(
+                Obstacle::MissingColumn(OptionalColumn::Key).at(shared.rules.place.clone()),
+            ));
+        }
+        if bytes > Self::MAX_SEND_BYTES {
+            let limit = Self::MAX_SEND_BYTES;
+            return Err(Error::invalid(format!("{bytes} bytes are more than can be sent at once, {limit}")));
+        }
+        loop {
+            // It gets every notification from its creation on.
+            let has_room = shared.has_room.notified();
+            {
+                let mut state = shared.state.lock();
+                if state.is_closed {
+                    break;
+                }
+                if state.batch.is_empty() {
+                    state.cadence.start_interval(monotonic_ns());
+                    shared.changed.notify_one();
+                }
+                if state.batch.is_empty() || state.batch_bytes + bytes <= shared.rules.max_batch_bytes {
+                    messages.into_iter().for_each(|(key, data)| state.batch.push_keyed(key, data));
+                    state.batch_bytes += bytes;
+                    return Ok(Confirmation { shared: shared.clone(), batches: state.batches() });
+                }
+                state.is_urgent = true;
+            }
+            shared.changed.notify_one();
+            has_room.await;
+        }
+        Err(self.failed().await)
+    }
+
+    /// Commits what was sent without waiting for the end of the interval, and returns once it is committed.
+    pub async fn flush(&self) -> Result<(), Error> {
+        let batches = {
+            let mut state = self.0.state.lock();
+            state.is_urgent = !state.batch.is_empty();
+            state.batches()
+        };
+        self.0.changed.notify_one();
+        self.0.until_committed(batches).await
+    }
+
+    /// Commits what was sent and the end of the stream, and checks that the log still has them. Takes no more messages.
+    pub async fn close(&self) -> Result<(), Error> {
+        self.0.close();
+        self.0.outcome().await
+    }
+
+    /// Waits until the producer has failed or is closed, and returns the error that [`send`](Self::send) then returns.
+    pub async fn failed(&self) -> Error {
+        self.0
+            .outcome()
+            .await
+            .err()
+            .unwrap_or_else(|| Error::new(ErrorKind::Closed, "the producer is closed"))
+    }
+
+    /// How many of the first messages are known to be committed.
+    pub fn committed_messages(&self) -> u64 {
+        self.0.counted().committed_messages
+    }
+
+    /// How many messages were taken and aren't known to be committed.
+    pub fn pending_messages(&self) -> u64 {
+        let state = self.0.counted();
+        state.uncommitted.iter().sum::<u64>() + state.batch.len() as u64
+    }
+}
+
+impl Drop for QueueProducer {
+    fn drop(&mut self) {
+        if !self.0.close()
+            && let pending @ 1.. = self.pending_messages()
+        {
+            tracing::warn!(
+                "a producer was dropped with {pending} messages that aren't committed; close it first"
+            );
+        }
+    }
+}
+
+impl Confirmation {
+    /// Whether the message is known to be committed by now.
+    pub fn is_committed(&self) -> bool {
+        *self.shared.committed.borrow() >= self.batches
+    }
+}
+
+impl IntoFuture for Confirmation {
+    type Output = Result<(), Error>;
+    type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send>>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(async move { self.shared.until_committed(self.batches).await })
+    }
+}
+
+impl State {
+    /// How many batches there are, with the open one if it has messages.
+    fn batches(&self) -> u64 {
+        self.closed_batches + u64::from(!self.batch.is_empty())
+    }
+
+    /// Closes and returns the batch if it is due. `far_enough` counts earlier batches.
+    fn take_due(&mut self, far_enough: u64, max_bytes: usize) -> Option<Batch> {
+        let (now_ns, is_held_up) = (monotonic_ns(), far_enough < self.closed_batches);
+        let is_due = !self.batch.is_empty()
+            && (self.is_urgent
+                || self.is_closed
+                || now_ns >= self.cadence.boundary_ns() && self.cadence.closes(now_ns, false, is_held_up));
+        if !is_due {
+            return None;
+        }
+        (self.batch_bytes, self.is_urgent) = (0, false);
+        self.closed_batches += 1;
+        self.uncommitted.push_back(self.batch.len() as u64);
+        let successor = Batch::with_capacity(self.batch.len(), (self.batch.bytes() / 8 * 9).min(max_bytes));
+        Some(std::mem::replace(&mut self.batch, successor))
+    }
+}
+
+impl Shared {
+    /// Appends batches until the producer is closed or fails.
+    async fn append_all(&self, mut producer: Producer) -> Result<(), QueueError> {
+        let far_enough = Cadence::far_enough(&producer, self.rules.interval, self.rules.is_in_group);
+        let (mut timer, mut committed) = (Timer::new(), self.committed.clone());
+        let mut has_failed = pin!(async move { while committed.changed().await.is_ok() {} });
+        loop {
+            let (due, boundary_ns, is_closed) = {
+                let mut state = self.counted();
+                let due = state.take_due(*far_enough.borrow(), self.rules.max_batch_bytes);
+                (due, (!state.batch.is_empty()).then(|| state.cadence.boundary_ns()), state.is_closed)
+            };
+            match due {
+                Some(batch) => {
+                    self.has_room.notify_waiters();
+                    producer.append(batch).await?;
+                }
+                None if is_closed => break,
+                None => tokio::select! {
+                    biased;
+                    () = &mut has_failed => break,
+                    () = self.changed.notified() => {}
+                    () = timer.until_ns(boundary_ns.unwrap_or_default()), if boundary_ns.is_some() => {}
+                },
+            }
+        }
+        producer.finish().await.map(drop)
+    }
+
+    /// The state, with the messages of all committed batches counted.
+    fn counted(&self) -> parking_lot::MutexGuard<'_, State> {
+        let committed = *self.committed.borrow();
+        let mut state = self.state.lock();
+        while state.closed_batches - (state.uncommitted.len() as u64) < committed
+            && let Some(messages) = state.uncommitted.pop_front()
+        {
+            state.committed_messages += messages;
+        }
+        state
+    }
+
+    /// Takes no more messages. Returns whether that was so before.
+    fn close(&self) -> bool {
+        let was_closed = std::mem::replace(&mut self.state.lock().is_closed, true);
+        self.changed.notify_one();
+        was_closed
+    }
+
+    async fn until_committed(&self, batches: u64) -> Result<(), Error> {
+        let is_committed = self.committed.clone().wait_for(|committed| *committed >= batches).await.is_ok();
+        if is_committed { Ok(()) } else { self.outcome().await }
+    }
+
+    async fn outcome(&self) -> Result<(), Error> {
+        let outcome =
+            self.outcome.clone().wait_for(Option::is_some).await.ok().and_then(|ended| ended.clone());
+        outcome.unwrap_or_else(|| Err(Error::new(ErrorKind::Closed, "the producer's runtime has ended")))
+    }
+}

@@ -1,0 +1,196 @@
+//! The options of a producer, and its retention.
+
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+
+use super::producer::{QueueProducer, Rules};
+use super::{Error, Queue, check_duration};
+use crate::data::columns::OptionalColumn;
+use crate::data::parquet_file::{DataCompression, DataEncoding};
+use crate::error::Obstacle;
+use crate::log::lake::Lake;
+use crate::produce::cadence::Cadence;
+use crate::produce::checkpointer::CheckpointBy;
+use crate::produce::producer::{Producer, ProducerOptions};
+use crate::retention::{RetentionOptions, maintain};
+
+/// The options of a [`QueueProducer`]. Their defaults are those of `s3mq bench` with one producer.
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct ProducerBuilder {
+    queue: Queue,
+    options: ProducerOptions,
+    commit_interval: Duration,
+    group_commit: bool,
+    max_batch_bytes: usize,
+    keys: Option<bool>,
+    retention: Option<Duration>,
+    keep_unacknowledged: bool,
+}
+
+impl ProducerBuilder {
+    pub(super) fn new(queue: Queue) -> Self {
+        Self {
+            queue,
+            // `s3mq consumer` looks for no due times in the messages of this id.
+            options: ProducerOptions { producer_id: -1, ..ProducerOptions::default() },
+            commit_interval: Duration::from_secs(1),
+            group_commit: false,
+            max_batch_bytes: Cadence::MAX_BATCH_BYTES,
+            keys: None,
+            retention: None,
+            keep_unacknowledged: false,
+        }
+    }
+
+    /// How often a batch is committed; every second by default. With zero (the bench's `auto`), as soon as the last one is.
+    pub fn commit_interval(self, commit_interval: Duration) -> Self {
+        Self { commit_interval: commit_interval.max(Cadence::MIN_INTERVAL), ..self }
+    }
+
+    /// Shares commits with the table's other producers that do so: once an interval, one of them commits the data files of
+    /// all. They need the same commit interval. A message may then be committed after its producer has failed, once.
+    pub fn group_commit(self, group_commit: bool) -> Self {
+        Self { group_commit, ..self }
+    }
+
+    /// Expires the table's messages that are older than this, at least 10 s. By default nothing expires. A round runs 5 s
+    /// after the start, and then every tenth of this time, between 5 s and an hour. One producer of a table is enough.
+    pub fn retention(self, retention: Duration) -> Self {
+        Self { retention: Some(retention), ..self }
+    }
+
+    /// Has [`retention`](Self::retention) leave messages that a subscription hasn't acknowledged, however old they are.
+    pub fn keep_unacknowledged(self, keep_unacknowledged: bool) -> Self {
+        Self { keep_unacknowledged, ..self }
+    }
+
+    /// With `true`, opening fails if the table has no column for keys. With `false`, a new table gets none, and keys are
+    /// refused. By default, a new table gets the column, and keys are taken if the table has it.
+    pub fn keys(self, keys: bool) -> Self {
+        Self { keys: Some(keys), ..self }
+    }
+
+    /// The size at which a batch is committed before its interval is over; 8 MiB by default, 256 MiB at most. A message
+    /// counts with its key and 24 bytes more.
+    pub fn max_batch_bytes(self, max_batch_bytes: usize) -> Self {
+        Self { max_batch_bytes, ..self }
+    }
+
+    /// How data files are compressed; not at all by default.
+    pub fn compression(mut self, compression: DataCompression) -> Self {
+        self.options.data_format.compression = compression;
+        self
+    }
+
+    /// How messages are encoded in data files; plain by default.
+    pub fn encoding(mut self, encoding: DataEncoding) -> Self {
+        self.options.data_format.encoding = encoding;
+        self
+    }
+
+    /// The least number of versions between two checkpoints; 1,000 by default. With 0, none are made.
+    pub fn checkpoint_interval(mut self, versions: u64) -> Self {
+        self.options.checkpoint_interval = versions;
+        self
+    }
+
+    /// For the `s3mq` command, which makes checkpoints in processes of their own.
+    #[doc(hidden)]
+    pub fn checkpoint_by(mut self, by: CheckpointBy) -> Self {
+        self.options.checkpoint_by = by;
+        self
+    }
+
+    /// The value of the column `producer` in its rows; -1 by default.
+    pub fn id(mut self, id: i32) -> Self {
+        self.options.producer_id = id;
+        self
+    }
+
+    /// Also writes to a table that s3mq didn't create, or creates one where others have files.
+    pub fn append_to_existing(mut self, append_to_existing: bool) -> Self {
+        self.options.append_to_existing = append_to_existing;
+        self
+    }
+
+    /// Opens the producer, and creates the table if there is none.
+    pub async fn open(self) -> Result<QueueProducer, Error> {
+        self.check()?;
+        self.queue.check_store().await?;
+        let lake = self.queue.lake.bound();
+        let open = |has_keys: bool| {
+            let options = ProducerOptions {
+                columns: Vec::from_iter(has_keys.then_some(OptionalColumn::Key)),
+                group_commit: self.group_commit.then_some(self.commit_interval),
+                ..self.options.clone()
+            };
+            Box::pin(Producer::open(&lake, options))
+        };
+        let mut has_keys = self.keys.unwrap_or(true);
+        let mut opened = open(has_keys).await;
+        let lacks_keys = Some(Obstacle::MissingColumn(OptionalColumn::Key));
+        if self.keys.is_none() && opened.as_ref().is_err_and(|error| error.obstacle() == lacks_keys) {
+            (has_keys, opened) = (false, open(false).await);
+        }
+        let producer = opened.map_err(Error::of_queue)?;
+        let retention = self.retention.map(|retention| RetentionOptions {
+            retention,
+            deleted_file_retention: RetentionOptions::DELETED_FILE_RETENTION,
+            compact: false,
+            files_a_commit: RetentionOptions::FILES_A_COMMIT,
+            keep_unacknowledged: self.keep_unacknowledged,
+            clear_append_only: false,
+        });
+        let background = JoinSet::from_iter(retention.map(|options| retain(lake.clone(), options)));
+        let rules = Rules {
+            interval: self.commit_interval,
+            is_in_group: self.group_commit,
+            max_batch_bytes: self.max_batch_bytes,
+            has_keys,
+            anchor: self.options.anchor,
+            place: lake.describe(),
+        };
+        Ok(QueueProducer::start(producer, rules, background))
+    }
+
+    fn check(&self) -> Result<(), Error> {
+        check_duration("commit_interval", self.commit_interval, Duration::ZERO)?;
+        if let Some(retention) = self.retention {
+            check_duration("retention", retention, RetentionOptions::MIN_RETENTION)?;
+        }
+        if self.group_commit && self.commit_interval <= Cadence::MIN_INTERVAL {
+            return Err(Error::invalid("group_commit needs a commit_interval of more than 1 ms".to_owned()));
+        }
+        if self.max_batch_bytes > QueueProducer::MAX_SEND_BYTES {
+            return Err(Error::invalid("max_batch_bytes must be at most 256 MiB".to_owned()));
+        }
+        Ok(())
+    }
+}
+
+/// The shortest pause between two rounds of retention.
+const MIN_PAUSE: Duration = Duration::from_secs(5);
+
+impl RetentionOptions {
+    /// How long a data file is kept by default after it has left the table.
+    pub const DELETED_FILE_RETENTION: Duration = Duration::from_secs(86_400);
+
+    /// The pause between two rounds beside a producer.
+    pub fn pause_for(retention: Duration) -> Duration {
+        (retention / 10).clamp(MIN_PAUSE, Duration::from_secs(3600))
+    }
+}
+
+/// Maintains the table until the future is dropped. After a round that failed, the next one has more to do.
+async fn retain(lake: Lake, options: RetentionOptions) {
+    // The first round comes early: a producer may never live for a whole pause.
+    tokio::time::sleep(MIN_PAUSE).await;
+    loop {
+        if let Err(error) = Box::pin(maintain(&lake, &options)).await {
+            tracing::warn!("a round of retention failed: {error}");
+        }
+        tokio::time::sleep(RetentionOptions::pause_for(options.retention)).await;
+    }
+}

@@ -1,0 +1,212 @@
+//! The consumer of a subscription.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{ConsumerBuilder, Error, ErrorKind, Message, Queue, check_duration, name_of, resolve};
+use crate::consume::consumer::ConsumerOptions;
+use crate::consume::position::Position;
+use crate::consume::start_at::StartAt;
+use crate::subscription::{
+    Delivery, Subscription, SubscriptionError, SubscriptionHandle, SubscriptionOptions, SubscriptionStats,
+    SubscriptionType,
+};
+
+/// The options of a [`QueueSubscription`].
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct SubscriptionBuilder {
+    name: String,
+    reading: ConsumerBuilder,
+    subscription_type: Option<SubscriptionType>,
+    options: SubscriptionOptions,
+}
+
+impl SubscriptionBuilder {
+    pub(super) fn new(queue: Queue, name: &str) -> Self {
+        let (reading, options) = (ConsumerBuilder::new(queue), SubscriptionOptions::default());
+        Self { name: name.to_owned(), reading, subscription_type: None, options }
+    }
+
+    /// How its messages are divided among its consumers; this can't be changed later. By default it is the type that the
+    /// subscription has, and `Exclusive` for a new one.
+    pub fn subscription_type(self, subscription_type: SubscriptionType) -> Self {
+        Self { subscription_type: Some(subscription_type), ..self }
+    }
+
+    /// Where a new subscription begins; with the oldest message by default. An existing one resumes, and is moved by
+    /// [`Queue::seek`].
+    pub fn start(self, start: StartAt) -> Self {
+        Self { reading: self.reading.start(start), ..self }
+    }
+
+    /// When a refused message is delivered again; after 1 s by default.
+    pub fn nack_delay(mut self, delay: Duration) -> Self {
+        self.options.nack_delay = delay;
+        self
+    }
+
+    /// Delivers a message again that wasn't acknowledged in this time. By default that is left to the next consumer.
+    pub fn ack_timeout(mut self, timeout: Duration) -> Self {
+        self.options.ack_timeout = Some(timeout);
+        self
+    }
+
+    /// How often a message is delivered again before it moves to [`Queue::dead_letters`]; for ever by default.
+    pub fn max_redeliveries(mut self, redeliveries: u32) -> Self {
+        self.options.max_redeliveries = Some(redeliveries);
+        self
+    }
+
+    /// The longest time between two saves of acknowledgements; 1 s by default, and never more than a third of the lease.
+    pub fn ack_interval(mut self, interval: Duration) -> Self {
+        self.options.ack_interval = interval;
+        self
+    }
+
+    /// How long the messages of a crashed or frozen consumer stay reserved for it; 3 s by default.
+    pub fn lease(mut self, lease: Duration) -> Self {
+        self.options.lease = lease;
+        self
+    }
+
+    /// See [`ConsumerBuilder::commit_interval`].
+    pub fn commit_interval(self, interval: Duration) -> Self {
+        Self { reading: self.reading.commit_interval(interval), ..self }
+    }
+
+    /// See [`ConsumerBuilder::poll_interval`].
+    pub fn poll_interval(self, interval: Duration) -> Self {
+        Self { reading: self.reading.poll_interval(interval), ..self }
+    }
+
+    /// See [`ConsumerBuilder::max_inflight_bytes`]. A data file counts until all of its messages are acknowledged.
+    pub fn max_inflight_bytes(self, bytes: usize) -> Self {
+        Self { reading: self.reading.max_inflight_bytes(bytes), ..self }
+    }
+
+    /// See [`ConsumerBuilder::ignore_removes`].
+    pub fn ignore_removes(self, ignore_removes: bool) -> Self {
+        Self { reading: self.reading.ignore_removes(ignore_removes), ..self }
+    }
+
+    /// Consumes the subscription, and creates it if there is none. If it has a consumer, `Exclusive` fails with
+    /// [`ErrorKind::InUse`], `Failover` waits here until that one ends, and the other types join it.
+    pub async fn open(self) -> Result<QueueSubscription, Error> {
+        let (name, reading) = (name_of(&self.name)?, self.reading.checked()?);
+        let SubscriptionOptions { lease, ack_interval, nack_delay, ack_timeout, .. } = self.options;
+        let least = Duration::from_millis(1);
+        check_duration("lease", lease, least)?;
+        check_duration("ack_interval", ack_interval, least)?;
+        check_duration("ack_timeout", ack_timeout.unwrap_or(least), least)?;
+        check_duration("nack_delay", nack_delay, Duration::ZERO)?;
+        self.reading.queue.check_store().await?;
+        let lake = self.reading.queue.lake.with_keys().bound();
+        let consumer = ConsumerOptions { start: resolve(self.reading.start, &lake).await?, ..reading };
+        let open = |subscription_type| {
+            let options =
+                SubscriptionOptions { subscription_type, consumer: consumer.clone(), ..self.options.clone() };
+            Box::pin(Subscription::open(&lake, name.clone(), options))
+        };
+        let opened = match open(self.subscription_type.unwrap_or_default()).await {
+            Err(SubscriptionError::OtherType { existing, .. }) if self.subscription_type.is_none() => {
+                open(existing).await
+            }
+            opened => opened,
+        };
+        let subscription = opened.map_err(Error::of_subscription)?;
+        Ok(QueueSubscription { handle: subscription.handle(), subscription, failure: None })
+    }
+}
+
+/// A consumer of a subscription. Each message is delivered at least once, until it is [acknowledged](Message::ack).
+/// Receiving is cancel safe.
+///
+/// Call [`close`](QueueSubscription::close) at the end. Dropping it is like a crash: the last acknowledgements are lost,
+/// and others take over when its lease has ended.
+///
+/// After an error of the kind [`ErrorKind::Lost`] it goes on. After any other, it delivers nothing more.
+#[derive(Debug)]
+pub struct QueueSubscription {
+    subscription: Subscription,
+    handle: Arc<SubscriptionHandle>,
+    failure: Option<Error>,
+}
+
+impl QueueSubscription {
+    /// Waits for the next message. Redeliveries come before new messages.
+    pub async fn receive(&mut self) -> Result<Message, Error> {
+        loop {
+            if let Some(message) = self.receive_batch(1).await?.pop() {
+                return Ok(message);
+            }
+        }
+    }
+
+    /// Like [`receive`](Self::receive), but returns `None` if no message came in this time.
+    pub async fn receive_timeout(&mut self, timeout: Duration) -> Result<Option<Message>, Error> {
+        tokio::time::timeout(timeout, self.receive()).await.ok().transpose()
+    }
+
+    /// Waits for the next message, and returns it with those that follow in its data file: `max` at most, and no more than
+    /// 1,000 or 5 MiB.
+    pub async fn receive_batch(&mut self, max: usize) -> Result<Vec<Message>, Error> {
+        let lost = |what: String| Err(Error::new(ErrorKind::Lost, what));
+        loop {
+            if let Some(failure) = &self.failure {
+                return Err(failure.clone());
+            }
+            match self.subscription.receive(max.max(1)).await {
+                Ok(Delivery::Messages(messages)) => return Ok(Message::of_delivery(&messages, &self.handle)),
+                Ok(Delivery::Lost(file)) => return lost(file.to_string()),
+                Ok(Delivery::Removed(gone)) => {
+                    let (first, last) = gone.into_inner();
+                    return lost(format!("versions {first} to {last} expired before they were acknowledged"));
+                }
+                Ok(Delivery::End(_)) => {}
+                Err(error) => self.failure = Some(Error::of_subscription(error)),
+            }
+        }
+    }
+
+    /// Saves all acknowledgements. They are durable when this returns.
+    pub async fn flush(&self) -> Result<(), Error> {
+        self.handle.flush().await.map_err(Error::of_subscription)
+    }
+
+    /// Saves all acknowledgements and gives the subscription back. Other consumers get what isn't acknowledged.
+    pub async fn close(self) -> Result<(), Error> {
+        self.subscription.close().await.map_err(Error::of_subscription)
+    }
+}
+
+/// The state of a subscription.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Statistics {
+    /// How its messages are divided among its consumers.
+    pub subscription_type: SubscriptionType,
+    /// Committed messages that aren't acknowledged.
+    pub backlog: u64,
+    /// Those of them that were delivered.
+    pub unacknowledged: u64,
+    /// All messages before it are acknowledged.
+    pub acknowledged_until: Position,
+    /// Versions from there to the latest.
+    pub versions_behind: u64,
+    /// How many consumers it has.
+    pub consumers: usize,
+}
+
+impl Statistics {
+    pub(super) fn of(stats: SubscriptionStats) -> Self {
+        Self {
+            subscription_type: stats.subscription_type,
+            backlog: stats.backlog,
+            unacknowledged: stats.unacknowledged,
+            acknowledged_until: stats.mark_delete_position,
+            versions_behind: stats.versions_behind,
+            consumers: stats.consumers,
+        }
+    }
+}

@@ -1,0 +1,299 @@
+//! `Queue` and what it opens.
+
+use std::time::{Duration, SystemTime};
+
+use futures::FutureExt;
+use s3mq_queue::{
+    Error, ErrorKind, Message, Queue, QueueBuilder, QueueSubscription, Remedy, StartAt, SubscriptionType,
+};
+use s3mq_server::{Faults, Server};
+
+const NEVER: Duration = Duration::from_secs(3_600);
+
+async fn server(rules: &str) -> Server {
+    let faults = (!rules.is_empty()).then(|| Faults::parse(rules).unwrap());
+    Server::start(s3mq_server::Config { faults, ..s3mq_server::Config::in_memory("s3mq") }).await.unwrap()
+}
+
+fn builder(server: &Server, url: &str) -> QueueBuilder {
+    let keys = server.credentials();
+    Queue::builder(url).options([
+        ("endpoint_url", server.endpoint()),
+        ("AWS_ACCESS_KEY_ID", keys.access_key.clone()),
+        ("AWS_SECRET_ACCESS_KEY", keys.secret_key.clone()),
+    ])
+}
+
+async fn queue(server: &Server) -> Queue {
+    builder(server, "s3://s3mq/orders").open().await.unwrap()
+}
+
+/// Commits the messages together.
+async fn send(queue: &Queue, messages: &[&str]) {
+    let producer = queue.producer().open().await.unwrap();
+    producer.send_all(messages.iter().map(|text| (Some("key"), text.as_bytes()))).await.unwrap();
+    producer.close().await.unwrap();
+}
+
+fn text(message: &Message) -> &str {
+    str::from_utf8(message.data()).unwrap()
+}
+
+async fn next(subscription: &mut QueueSubscription) -> Message {
+    subscription.receive_timeout(Duration::from_secs(120)).await.unwrap().expect("a message")
+}
+
+fn described<T: std::fmt::Debug>(result: Result<T, Error>) -> (ErrorKind, Option<Remedy>) {
+    let error = result.unwrap_err();
+    (error.kind(), error.remedy())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn messages_of_one_interval_share_a_file_with_and_without_keys() {
+    let server = server("").await;
+    let queue = queue(&server).await;
+    let producer = queue.producer().commit_interval(NEVER).open().await.unwrap();
+    let first = producer.send("a").await.unwrap();
+    producer.send_keyed("ann", "b").await.unwrap();
+    producer.send_keyed("", b"").await.unwrap();
+    producer.send("d").await.unwrap();
+    assert!(!first.is_committed() && producer.pending_messages() == 4);
+    producer.flush().await.unwrap();
+    assert!(first.is_committed() && producer.committed_messages() == 4);
+
+    let mut consumer = queue.consumer().open().await.unwrap();
+    let messages = consumer.receive_batch(10).await.unwrap();
+    let contents: Vec<_> = messages.iter().map(|message| (message.key(), text(message))).collect();
+    assert_eq!(contents, [(None, "a"), (Some("ann"), "b"), (Some(""), ""), (None, "d")]);
+    assert!(messages.iter().all(|message| message.commit_time().is_some()));
+    assert!(consumer.receive_timeout(Duration::from_millis(1)).await.unwrap().is_none());
+    producer.close().await.unwrap();
+    assert_eq!(described(producer.send("late").await), (ErrorKind::Closed, None));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_interval_commits_without_a_flush() {
+    let server = server("").await;
+    for (interval_ms, is_in_group) in [(0, false), (20, false), (20, true)] {
+        let builder = queue(&server).await.producer().commit_interval(Duration::from_millis(interval_ms));
+        let producer = builder.group_commit(is_in_group).open().await.unwrap();
+        for sent in 1..=3 {
+            producer.send("a").await.unwrap().await.unwrap();
+            assert_eq!(producer.committed_messages(), sent);
+        }
+        producer.close().await.unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tasks_that_share_a_producer_keep_their_order_through_full_batches() {
+    let server = server("").await;
+    let queue = queue(&server).await;
+    let producer = queue.producer().commit_interval(NEVER).max_batch_bytes(500).open().await.unwrap();
+    let producer = std::sync::Arc::new(producer);
+    let tasks = ["0", "1", "2"].map(|key| {
+        let producer = producer.clone();
+        tokio::spawn(async move {
+            for number in 0..100u8 {
+                producer.send_keyed(key, [number]).await.unwrap();
+            }
+        })
+    });
+    futures::future::try_join_all(tasks).await.unwrap();
+    producer.close().await.unwrap();
+    // Messages that are kept take no room from later ones.
+    let mut consumer = queue.consumer().max_inflight_bytes(1).open().await.unwrap();
+    let mut kept = Vec::new();
+    while kept.len() < 300 {
+        kept.push(consumer.receive().await.unwrap());
+    }
+    for key in ["0", "1", "2"] {
+        let numbers =
+            kept.iter().filter(|message| message.key() == Some(key)).map(|message| message.data()[0]);
+        assert!(numbers.eq(0..100), "{key}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_store_that_commits_nothing_holds_the_sender_up() {
+    let server = server("[[rule]]\nmethod = 'PUT'\nkey = '*01.json'\naction = 'status'\nstatus = 503").await;
+    let producer = queue(&server).await.producer().max_batch_bytes(1).open().await.unwrap();
+    // Four batches in flight, one at the pipeline's door, one that waits for that place, and the open one.
+    for _ in 0..7 {
+        producer.send("a").await.unwrap();
+    }
+    assert!(tokio::time::timeout(Duration::from_millis(200), producer.send("b")).await.is_err());
+    assert_eq!((producer.committed_messages(), producer.pending_messages()), (0, 7));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_refused_commit_fails_its_confirmation_and_no_earlier_one() {
+    let server = server("[[rule]]\nmethod = 'PUT'\nkey = '*02.json'\naction = 'status'\nstatus = 403").await;
+    let producer = queue(&server).await.producer().commit_interval(Duration::ZERO).open().await.unwrap();
+    let first = producer.send("a").await.unwrap();
+    first.clone().await.unwrap();
+    let error = producer.send("b").await.unwrap().await.unwrap_err();
+    assert!(error.to_string().contains("403") && std::error::Error::source(&error).is_some(), "{error}");
+    first.await.unwrap();
+    for later in [producer.send("c").await.map(drop), producer.flush().await, producer.close().await] {
+        assert_eq!(later.unwrap_err().to_string(), error.to_string());
+    }
+    assert_eq!(producer.committed_messages(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_table_without_keys_takes_only_messages_without() {
+    let server = server("").await;
+    let queue = queue(&server).await;
+    queue.producer().keys(false).open().await.unwrap().close().await.unwrap();
+    let refusal = (ErrorKind::Unsupported, Some(Remedy::NoKeys));
+    assert_eq!(described(queue.producer().keys(true).open().await), refusal);
+    let producer = queue.producer().open().await.unwrap();
+    assert_eq!(described(producer.send_keyed("ann", "a").await), refusal);
+    // No runtime is needed while there is room.
+    producer.send("b").now_or_never().unwrap().unwrap();
+    producer.close().await.unwrap();
+    assert_eq!(text(&queue.consumer().open().await.unwrap().receive().await.unwrap()), "b");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_type_resumes_after_what_was_acknowledged_and_seeks() {
+    use SubscriptionType::*;
+    let server = server("").await;
+    let queue = &queue(&server).await;
+    send(queue, &["a", "b", "c"]).await;
+    let of_type = |kind: SubscriptionType| async move {
+        let name = &kind.to_string();
+        let mut subscription = queue.subscription(name).subscription_type(kind).open().await.unwrap();
+        let first = next(&mut subscription).await;
+        assert_eq!((first.key(), text(&first)), (Some("key"), "a"));
+        first.ack();
+        subscription.close().await.unwrap();
+        let statistics = queue.statistics(name).await.unwrap();
+        assert_eq!((statistics.subscription_type, statistics.backlog), (kind, 2));
+
+        let mut subscription = queue.subscription(name).open().await.unwrap();
+        assert_eq!(text(&next(&mut subscription).await), "b");
+        subscription.close().await.unwrap();
+        for (to, backlog) in [(StartAt::Latest, 0), (StartAt::Time(SystemTime::UNIX_EPOCH), 3)] {
+            queue.seek(name, to).await.unwrap();
+            assert_eq!(queue.statistics(name).await.unwrap().backlog, backlog);
+        }
+    };
+    futures::future::join_all([Exclusive, Failover, Shared, KeyShared].map(of_type)).await;
+    queue.delete_subscription("shared").await.unwrap();
+    assert_eq!(queue.subscriptions().await.unwrap(), ["exclusive", "failover", "key_shared"]);
+    assert_eq!(described(queue.statistics("shared").await), (ErrorKind::NotFound, None));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_message_that_is_refused_too_often_becomes_a_dead_letter() {
+    let server = server("").await;
+    let queue = queue(&server).await;
+    send(&queue, &["good", "bad"]).await;
+    let subscription = queue.subscription("billing").nack_delay(Duration::ZERO).max_redeliveries(1);
+    let mut subscription = subscription.open().await.unwrap();
+    let mut seen = Vec::new();
+    while seen.len() < 3 {
+        for message in subscription.receive_batch(10).await.unwrap() {
+            seen.push(format!("{} {}", text(&message), message.redeliveries()));
+            if text(&message) == "good" { message.ack() } else { message.nack() }
+        }
+    }
+    assert_eq!(seen, ["good 0", "bad 0", "bad 1"]);
+    let mut dead_letters = queue.dead_letters().unwrap().consumer().open().await.unwrap();
+    tokio::select! {
+        more = subscription.receive() => panic!("{more:?}"),
+        dead = dead_letters.receive() => assert_eq!(text(&dead.unwrap()), "bad"),
+    }
+    subscription.close().await.unwrap();
+    assert_eq!(queue.statistics("billing").await.unwrap().backlog, 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_start_in_the_future_skips_what_is_there() {
+    let server = server("").await;
+    let queue = queue(&server).await;
+    send(&queue, &["old"]).await;
+    let start = "2999-01-01".parse().unwrap();
+    let mut consumer = queue.consumer().start(start).open().await.unwrap();
+    let mut subscription = queue.subscription("billing").start(start).open().await.unwrap();
+    send(&queue, &["new"]).await;
+    assert_eq!(text(&consumer.receive().await.unwrap()), "new");
+    assert_eq!(text(&next(&mut subscription).await), "new");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lost_file_is_an_error_after_which_the_rest_comes() {
+    let server =
+        server("[[rule]]\nmethod = 'GET'\nkey = '*/batches/*'\naction = 'status'\nstatus = 404").await;
+    let queue = queue(&server).await;
+    let producer = queue.producer().group_commit(true).open().await.unwrap();
+    producer.send("lost").await.unwrap();
+    producer.close().await.unwrap();
+    send(&queue, &["kept"]).await;
+    let mut consumer = queue.consumer().open().await.unwrap();
+    assert_eq!(described(consumer.receive().await), (ErrorKind::Lost, None));
+    assert_eq!(text(&consumer.receive().await.unwrap()), "kept");
+    let mut subscription = queue.subscription("billing").open().await.unwrap();
+    assert_eq!(described(subscription.receive().await), (ErrorKind::Lost, None));
+    assert_eq!(text(&next(&mut subscription).await), "kept");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn retention_expires_what_is_old() {
+    let server = server("").await;
+    let queue = queue(&server).await;
+    let producer = queue.producer().retention(Duration::from_secs(10)).open().await.unwrap();
+    producer.send("old").await.unwrap().await.unwrap();
+    // A consumer from version 0 fails once the log is cleaned.
+    let expired = async {
+        while queue.consumer().start(StartAt::Version(0)).open().await.is_ok() {
+            producer.send("new").await.unwrap().await.unwrap();
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(120), expired).await.unwrap();
+    let cleaned = queue.consumer().start(StartAt::Version(0)).open().await;
+    assert_eq!(described(cleaned), (ErrorKind::Broken, Some(Remedy::LongerRetention)));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn errors_have_kinds_and_remedies() {
+    let server = server("").await;
+    let invalid = (ErrorKind::Invalid, None);
+    assert_eq!(described(builder(&server, "gs://s3mq/orders").open().await), invalid);
+    let no_bucket = builder(&server, "s3://another/orders").open().await;
+    assert_eq!(described(no_bucket), (ErrorKind::Invalid, Some(Remedy::CreateBucket)));
+    let wrong_key = builder(&server, "s3://s3mq/orders").option("secret_access_key", "wrong").open().await;
+    assert_eq!(described(wrong_key), (ErrorKind::Credentials, None));
+
+    let queue = queue(&server).await;
+    assert_eq!(described(queue.producer().retention(Duration::from_secs(1)).open().await), invalid);
+    assert_eq!(described(queue.producer().commit_interval(Duration::MAX).open().await), invalid);
+    assert_eq!(
+        described(queue.producer().commit_interval(Duration::ZERO).group_commit(true).open().await),
+        invalid
+    );
+    assert_eq!(described(queue.subscription("a/b").open().await), invalid);
+    assert_eq!(described(queue.subscription("a").lease(Duration::ZERO).open().await), invalid);
+    let _first = queue.subscription("a").open().await.unwrap();
+    assert_eq!(described(queue.subscription("a").open().await), (ErrorKind::InUse, None));
+
+    let unreachable = builder(&server, "s3://s3mq/orders");
+    server.shutdown().await;
+    assert_eq!(described(unreachable.open().await), (ErrorKind::Unavailable, None));
+}
+
+/// A binding runs them on a runtime of its own.
+#[expect(dead_code, reason = "it only has to compile")]
+fn futures_can_be_sent_to_other_threads(queue: Queue) {
+    tokio::spawn(async move {
+        Queue::open("").await?.seek("", StartAt::Latest).await?;
+        queue.statistics("").await?;
+        queue.producer().open().await?.send(String::new()).await?.await?;
+        queue.consumer().open().await?.receive().await?;
+        let mut subscription = queue.subscription("").open().await?;
+        subscription.receive().await?.ack();
+        subscription.close().await
+    });
+}
