@@ -11,7 +11,7 @@ use s3mq_queue::storage::{LakePath, Needs};
 
 /// Send your own messages from standard input to a table
 ///
-/// Creates the table if there is none. Exits with 0 only when all of the input is committed; otherwise the error says how
+/// Creates the table if there is none, and expires nothing. Exits with 0 only when all of the input is committed; otherwise the error says how
 /// many messages are. Input may be compressed with gzip.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
@@ -32,6 +32,7 @@ pub(super) struct Args {
 
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let Args { lake_path, options, quiet, storage } = args;
+    options.check()?;
     let stop = signals::watch(false)?;
     let config = storage.resolve_lake(&lake_path)?;
     let connecting = connect_for(Needs::Write, config, &lake_path.prefix, storage.create_bucket, |_| {});

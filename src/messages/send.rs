@@ -1,22 +1,21 @@
-//! From standard input to a table. A thread reads chunks, which are split into batches here while the producer encodes,
-//! uploads and commits earlier ones. Every queue between them is bounded, so a slow store slows the reading down.
+//! From standard input to a table. A thread reads chunks, which are split into messages here while the library's producer
+//! commits earlier ones. Every queue between them is bounded, so a slow store slows the reading down.
 
-use std::collections::VecDeque;
 use std::io::{self, Read};
+use std::time::Duration;
 
-use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, sleep_until};
+use s3mq_system::Stream;
+use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use super::parse_key_delimiter;
-use crate::exit::{Failure, interrupted};
+use super::{STOP_GRACE, parse_key_delimiter, within};
+use crate::exit::{Exit, Failure, interrupted};
 use crate::input::{self, MAX_MESSAGE_BYTES, PayloadFormat, Splitter};
-use crate::model::config::{CommitArgs, WriteArgs};
+use crate::model::config::{CommitArgs, GroupCommitArgs, WriteArgs};
 use crate::model::units::grouped;
 use crate::model::workload::UNSTAMPED_PRODUCER;
 use s3mq_queue::{
-    Batch, CheckpointBy, DataCompression, DataFormat, Lake, OptionalColumn, Producer, ProducerOptions,
-    QueueError,
+    Batch, CheckpointBy, DataCompression, Error, ErrorKind, Lake, ProducerBuilder, Queue, QueueProducer,
 };
 
 /// The most that is read at a time.
@@ -25,8 +24,9 @@ const CHUNK_BYTES: usize = 128 << 10;
 const CHUNKS_AHEAD: usize = 8;
 /// The size at which a batch is appended before its commit interval is over.
 const BATCH_BYTES: usize = 4 << 20;
-/// What the other columns and offsets of a message take while it is encoded. It bounds a batch of tiny messages.
-const ROW_BYTES: usize = 24;
+/// How long a signal is waited for when a pipe ends within a line. Several short waits, so that a process which gets no
+/// processor for a while still has its turn at the signal.
+const SIGNAL_WAITS: [Duration; 5] = [Duration::from_millis(50); 5];
 
 /// How input becomes messages.
 #[derive(Debug, clap::Args)]
@@ -43,6 +43,9 @@ pub(crate) struct SendOptions {
     #[command(flatten)]
     commit: CommitArgs,
 
+    #[command(flatten)]
+    group_commit: GroupCommitArgs,
+
     /// Compression of the data files
     #[arg(long, value_enum, default_value = "none")]
     data_compression: DataCompression,
@@ -57,6 +60,13 @@ pub(crate) struct Sent {
     pub(crate) blank_lines: u64,
 }
 
+impl SendOptions {
+    /// Refuses options that can't be combined.
+    pub(crate) fn check(&self) -> Result<(), Failure> {
+        self.group_commit.check(&self.commit).map_err(Failure::usage)
+    }
+}
+
 /// Commits all of standard input. After bad input or `stop`, commits the messages before it and fails. Every failure says how
 /// many messages are committed.
 pub(crate) async fn send(
@@ -65,122 +75,125 @@ pub(crate) async fn send(
     checkpoint_by: CheckpointBy,
     stop: &CancellationToken,
 ) -> Result<Sent, Failure> {
-    let queue = ProducerOptions {
-        producer_id: UNSTAMPED_PRODUCER,
-        data_format: DataFormat { compression: options.data_compression, ..DataFormat::default() },
-        columns: options.key_delimiter.iter().map(|_| OptionalColumn::Key).collect(),
-        append_to_existing: options.write.append_to_existing,
-        checkpoint_by,
-        ..ProducerOptions::default()
+    let builder = Queue::of_checked(lake.clone())
+        .producer()
+        .id(UNSTAMPED_PRODUCER)
+        .commit_interval(options.commit.interval())
+        .group_commit(options.group_commit.is_on())
+        .keys(options.key_delimiter.is_some())
+        .compression(options.data_compression)
+        .max_batch_bytes(BATCH_BYTES)
+        .append_to_existing(options.write.append_to_existing)
+        .checkpoint_by(checkpoint_by);
+    let splitter = Splitter::new(options.format, MAX_MESSAGE_BYTES);
+    let mut sender = Sender { options, stop, splitter, builder, producer: None };
+    let ended = within(STOP_GRACE, stop, sender.run()).await;
+    let messages = sender.producer.as_ref().map_or(0, QueueProducer::committed_messages);
+    let exit = |failure: Failure| {
+        if stop.is_cancelled() { Failure { exit: Exit::Interrupted, ..failure } } else { failure }
     };
-    let mut producer = Producer::open(lake, queue).await?;
-    let mut sender = Sender {
-        options,
-        splitter: Splitter::new(options.format, MAX_MESSAGE_BYTES),
-        batch: Batch::default(),
-        batch_bytes: 0,
-        ledger: Ledger::new(producer.committed()),
+    // A commit that got no answer may have been made.
+    let (failure, at_least) = match ended {
+        // The signal may have ended the input too, and been noticed later.
+        Some(Ok(_)) if stop.is_cancelled() => (interrupted(), ""),
+        Some(Ok(Ok(()))) => return Ok(Sent { messages, blank_lines: sender.splitter.blank_lines() }),
+        Some(Ok(Err(failure))) => (failure, ""),
+        Some(Err(error)) if sender.producer.is_none() || error.kind() == ErrorKind::Broken => {
+            return Err(exit(error.into()));
+        }
+        Some(Err(error)) => (error.into(), "at least "),
+        None => (Failure::runtime("interrupted, and the store didn't finish in time"), "at least "),
     };
-    let finished = async {
-        let input = sender.append_all(&mut producer, stop).await?;
-        Ok::<_, QueueError>((input, producer.finish().await?.messages))
-    };
-    let (failure, committed) = match finished.await {
-        Ok((Ok(()), messages)) => return Ok(Sent { messages, blank_lines: sender.splitter.blank_lines() }),
-        Ok((Err(failure), messages)) => (failure, grouped(messages)),
-        Err(error @ (QueueError::Vanished { .. } | QueueError::MadeAnew { .. })) => return Err(error.into()),
-        // A commit that got no answer may have been made.
-        Err(error) => (error.into(), format!("at least {}", grouped(sender.ledger.committed_messages()))),
-    };
-    Err(Failure { message: format!("{} (messages committed: {committed})", failure.message), ..failure })
+    let message = format!("{} (messages committed: {at_least}{})", failure.message, grouped(messages));
+    Err(exit(Failure { message, ..failure }))
 }
 
 struct Sender<'a> {
     options: &'a SendOptions,
+    stop: &'a CancellationToken,
     splitter: Splitter,
-    batch: Batch,
-    batch_bytes: usize,
-    ledger: Ledger,
+    builder: ProducerBuilder,
+    /// Opened for the first message, so that input which is refused leaves no table.
+    producer: Option<QueueProducer>,
 }
 
 impl Sender<'_> {
-    /// Appends messages until the input ends. The inner result says why it ended early.
-    async fn append_all(
-        &mut self,
-        producer: &mut Producer,
-        stop: &CancellationToken,
-    ) -> Result<Result<(), Failure>, QueueError> {
-        let mut chunks = read_stdin(self.options.format);
-        let (mut committing, mut due) = (producer.committing(), None);
-        let input = loop {
-            tokio::select! {
-                biased;
-                // What was read ahead still comes.
-                () = stop.cancelled(), if !chunks.is_closed() => chunks.close(),
-                is_alive = until_due(due, &mut committing, self.ledger.batches()) => {
-                    if !is_alive {
-                        // The producer's own error follows.
-                        break Err(Failure::runtime("the producer has stopped"));
-                    }
-                    self.append(producer).await?;
-                }
-                chunk = chunks.recv() => {
-                    // Ctrl-C ends the writer of the pipe too, maybe in the middle of a line.
-                    let is_cut = |chunk: &io::Result<Vec<u8>>| stop.is_cancelled() && chunk.as_ref().is_ok_and(Vec::is_empty);
-                    let Some(chunk) = chunk.filter(|chunk| !is_cut(chunk)) else {
-                        break Err(interrupted());
-                    };
-                    match chunk.and_then(|chunk| self.push(&chunk).map(|()| chunk.is_empty())) {
-                        Ok(true) => break Ok(()),
-                        Ok(false) if self.batch_bytes >= BATCH_BYTES => self.append(producer).await?,
-                        Ok(false) => {}
-                        Err(error) => break Err(Failure::usage(format!("standard input: {error}"))),
-                    }
-                }
-            }
-            due = (!self.batch.is_empty())
-                .then(|| due.unwrap_or_else(|| Instant::now() + self.options.commit.interval()));
-        };
-        self.append(producer).await?;
+    /// Sends the input and closes the producer. The inner result says why the input ended early.
+    async fn run(&mut self) -> Result<Result<(), Failure>, Error> {
+        let input = self.send_input().await?;
+        // An empty input creates the table too.
+        if input.is_ok() || self.producer.is_some() {
+            self.producer().await?.close().await?;
+        }
         Ok(input)
     }
 
-    fn push(&mut self, chunk: &[u8]) -> io::Result<()> {
-        self.splitter.feed(chunk, |record| {
-            match &self.options.key_delimiter {
-                None => self.batch.push(record),
-                Some(delimiter) => {
-                    let (key, message) = split_key(record, delimiter)?;
-                    self.batch.push(message);
-                    self.batch.push_key(key);
+    async fn producer(&mut self) -> Result<&QueueProducer, Error> {
+        let producer = match self.producer.take() {
+            Some(producer) => producer,
+            None => self.builder.clone().open().await?,
+        };
+        Ok(self.producer.insert(producer))
+    }
+
+    async fn send_input(&mut self) -> Result<Result<(), Failure>, Error> {
+        let refused = |error: io::Error| Ok(Err(Failure::usage(format!("standard input: {error}"))));
+        let (is_file, mut chunks) = match Stream::input() {
+            Ok(stdin) => (stdin.regular_file().is_some(), read_chunks(stdin, self.options.format)),
+            Err(error) => return refused(error),
+        };
+        loop {
+            let chunk = tokio::select! {
+                biased;
+                // What was read ahead still comes.
+                () = self.stop.cancelled(), if !chunks.is_closed() => {
+                    chunks.close();
+                    continue;
+                }
+                Some(error) = async { Some(self.producer.as_ref()?.failed().await) } => return Err(error),
+                chunk = chunks.recv() => match chunk {
+                    Some(Ok(chunk)) => chunk,
+                    Some(Err(error)) => return refused(error),
+                    None => return Ok(Err(interrupted())),
+                },
+            };
+            // Ctrl-C ends the writer of a pipe too, maybe within a line, and its end may be here before the signal.
+            if chunk.is_empty() && !is_file && self.splitter.is_within_a_record() {
+                for wait in SIGNAL_WAITS {
+                    self.stop.run_until_cancelled(tokio::time::sleep(wait)).await;
                 }
             }
-            self.batch_bytes += record.len() + ROW_BYTES;
+            if chunk.is_empty() && self.stop.is_cancelled() {
+                return Ok(Err(interrupted()));
+            }
+            let mut messages = Batch::with_capacity(0, chunk.len());
+            let split = self.split(&chunk, &mut messages);
+            if !messages.is_empty() {
+                let keyed = (0..messages.len()).map(|index| (messages.key(index), messages.message(index)));
+                self.producer().await?.send_all(keyed).await?;
+            }
+            match split {
+                Ok(()) if chunk.is_empty() => return Ok(Ok(())),
+                Ok(()) => {}
+                Err(error) => return refused(error),
+            }
+        }
+    }
+
+    /// Adds the messages that end in `chunk`, up to the first bad one.
+    fn split(&mut self, chunk: &[u8], messages: &mut Batch) -> io::Result<()> {
+        self.splitter.feed(chunk, |record| {
+            match &self.options.key_delimiter {
+                None => messages.push(record),
+                Some(delimiter) => {
+                    let (key, message) = split_key(record, delimiter)?;
+                    messages.push(message);
+                    messages.push_key(key);
+                }
+            }
             Ok(())
         })
     }
-
-    async fn append(&mut self, producer: &mut Producer) -> Result<(), QueueError> {
-        if self.batch.is_empty() {
-            return Ok(());
-        }
-        let was_full = std::mem::take(&mut self.batch_bytes) >= BATCH_BYTES;
-        self.ledger.appended(self.batch.len() as u64);
-        producer.append(std::mem::take(&mut self.batch)).await?;
-        if was_full {
-            self.batch = Batch::with_capacity(0, BATCH_BYTES + CHUNK_BYTES);
-        }
-        Ok(())
-    }
-}
-
-/// Waits until `due` has passed and the commits of all earlier `batches` have begun: a batch that is appended sooner only
-/// waits for them. Returns false if the producer fails meanwhile, also while nothing is due.
-async fn until_due(due: Option<Instant>, committing: &mut watch::Receiver<u64>, batches: u64) -> bool {
-    if let Some(due) = due.filter(|due| *due > Instant::now()) {
-        sleep_until(due).await;
-    }
-    committing.wait_for(|begun| due.is_some() && *begun >= batches).await.is_ok()
 }
 
 fn split_key<'a>(record: &'a [u8], delimiter: &str) -> Result<(&'a str, &'a [u8]), String> {
@@ -192,12 +205,11 @@ fn split_key<'a>(record: &'a [u8], delimiter: &str) -> Result<(&'a str, &'a [u8]
 }
 
 /// The decoded chunks of standard input as they arrive. The last one is empty, or an error.
-fn read_stdin(format: PayloadFormat) -> mpsc::Receiver<io::Result<Vec<u8>>> {
+fn read_chunks(stdin: Stream, format: PayloadFormat) -> mpsc::Receiver<io::Result<Vec<u8>>> {
     let (sender, chunks) = mpsc::channel(CHUNKS_AHEAD);
     tokio::task::spawn_blocking(move || {
         let read_all = || {
-            let (mut source, mut buffer) =
-                (input::decoded(io::stdin().lock(), format)?, vec![0; CHUNK_BYTES]);
+            let (mut source, mut buffer) = (input::decoded(stdin, format)?, vec![0; CHUNK_BYTES]);
             loop {
                 let count = source.read(&mut buffer)?;
                 if count == 0 || sender.blocking_send(Ok(buffer[..count].to_vec())).is_err() {
@@ -208,39 +220,4 @@ fn read_stdin(format: PayloadFormat) -> mpsc::Receiver<io::Result<Vec<u8>>> {
         let _ = sender.blocking_send(read_all());
     });
     chunks
-}
-
-/// Turns the producer's count of committed batches into one of messages.
-struct Ledger {
-    committed: watch::Receiver<u64>,
-    counted_batches: u64,
-    counted_messages: u64,
-    /// The length of each batch after the counted ones.
-    pending: VecDeque<u64>,
-}
-
-impl Ledger {
-    fn new(committed: watch::Receiver<u64>) -> Self {
-        Self { committed, counted_batches: 0, counted_messages: 0, pending: VecDeque::new() }
-    }
-
-    fn appended(&mut self, messages: u64) {
-        self.committed_messages();
-        self.pending.push_back(messages);
-    }
-
-    /// How many batches were appended.
-    fn batches(&self) -> u64 {
-        self.counted_batches + self.pending.len() as u64
-    }
-
-    fn committed_messages(&mut self) -> u64 {
-        while self.counted_batches < *self.committed.borrow()
-            && let Some(messages) = self.pending.pop_front()
-        {
-            self.counted_batches += 1;
-            self.counted_messages += messages;
-        }
-        self.counted_messages
-    }
 }

@@ -4,9 +4,9 @@ use std::fs;
 use std::io::{Read, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
-use rustix::process::Signal;
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use crate::harness::{Finished, S3mq, by};
@@ -216,6 +216,74 @@ fn messages_flow_while_the_input_is_open() {
     sender.finish().exits(130).complains(&["messages committed: 1"]);
     follower.signal(Signal::TERM);
     assert_eq!(follower.finish().exits(130).stdout, "a\n");
+}
+
+#[test]
+fn a_signal_that_also_ends_the_pipe_commits_no_half_line() {
+    let store = Store::start();
+    let mut follower = receive(&store, "--follow").spawn();
+    let rounds = ["1\n", "2\n", "3\n", "4\n", "5\n", "6\n"];
+    for line in rounds {
+        let mut sender = with_streams(&store, "send --lake-path t --commit-interval 10");
+        let mut sender = sender.stdin(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+        let (mut pipe, pid) = (sender.stdin.take().unwrap(), Pid::from_child(&sender));
+        pipe.write_all(format!("{line}half").as_bytes()).unwrap();
+        follower.wait_for_line("the message", |printed| (printed == line.trim()).then_some(()));
+        // It finds both when it goes on.
+        kill_process(pid, Signal::STOP).unwrap();
+        drop(pipe);
+        [Signal::INT, Signal::CONT].into_iter().for_each(|signal| kill_process(pid, signal).unwrap());
+        assert_eq!(sender.wait().unwrap().code(), Some(130));
+    }
+    assert_eq!(received(&store, ""), rounds.concat());
+}
+
+#[test]
+fn refused_input_leaves_no_table_and_empty_input_does() {
+    let store = Store::start();
+    send(&store, "", "[{\"id\": 1},\n{\"id\": 2}]\n")
+        .exits(2)
+        .complains(&["JSON array", "messages committed: 0"]);
+    send(&store, "-K :", "no key\n").exits(2);
+    shell(&store, "\"$0\" send --lake-path t <&-").run().exits(2).complains(&["standard input", "closed"]);
+    assert_eq!(store.keys(), [""; 0]);
+    send(&store, "", "").exits(0);
+    assert_eq!(received(&store, ""), "");
+}
+
+#[test]
+fn a_signal_ends_both_commands_while_the_store_is_frozen() {
+    // Waiting for the store would outlast the test.
+    let (store, patient) = (Store::start(), "--stall-timeout-seconds 1h --request-timeout-seconds 1h");
+    let mut follower = receive(&store, &format!("--follow --subscription s {patient}")).spawn();
+    let script = format!(
+        "mkfifo pipe; exec 0<>pipe; echo a >&0; exec \"$0\" send --lake-path t --commit-interval 10 {patient}"
+    );
+    let sender = shell(&store, &script).spawn();
+    follower.wait_for_line("the message", |line| (line == "a").then_some(()));
+    store.signal(Signal::STOP);
+    sender.signal(Signal::TERM);
+    follower.signal(Signal::TERM);
+    sender.finish().exits(130).complains(&["messages committed: at least"]);
+    follower.finish().exits(130);
+    store.signal(Signal::CONT);
+}
+
+#[test]
+fn send_commits_in_a_group_and_takes_no_retention_from_a_bench() {
+    let store = Store::start();
+    store
+        .s3mq("send --lake-path t --group-commit")
+        .env("S3MQ_RETENTION", "wrong")
+        .stdin_of("a\n")
+        .run()
+        .exits(0);
+    // Files that another producer may commit are announced there.
+    let files: Vec<_> = store.keys().into_iter().filter(|key| key.ends_with(".parquet")).collect();
+    assert!(files.len() == 1 && files[0].contains("/batches/"), "{files:?}");
+    assert_eq!(received(&store, ""), "a\n");
+    send(&store, "--retention 10s", "").refuses(&["--retention"]);
+    send(&store, "--group-commit --commit-interval auto", "").refuses(&["--group-commit"]);
 }
 
 #[test]

@@ -1,19 +1,27 @@
 //! The errors of the queue as the command line reports them: with an exit code, and the option that helps.
 
 use crate::exit::Failure;
-use s3mq_queue::{Obstacle, OptionalColumn, QueueError, SubscriptionError};
+use s3mq_queue::{ErrorKind, Obstacle, OptionalColumn, QueueError, SubscriptionError};
 
 impl From<QueueError> for Failure {
     fn from(error: QueueError) -> Self {
-        let advice = advice(&error);
-        let mut failure = match error {
-            QueueError::Storage(error) => error.into(),
-            error if error.is_foreign() => Self::usage(error.to_string()),
-            error => Self::runtime(error.to_string()),
-        };
-        failure.message.push_str(advice);
-        failure
+        failure(&error)
     }
+}
+
+impl From<s3mq_queue::Error> for Failure {
+    fn from(error: s3mq_queue::Error) -> Self {
+        match std::error::Error::source(&error).and_then(|source| source.downcast_ref()) {
+            Some(source) => failure(source),
+            None if error.kind() == ErrorKind::Invalid => Self::usage(error.to_string()),
+            None => Self::runtime(error.to_string()),
+        }
+    }
+}
+
+fn failure(error: &QueueError) -> Failure {
+    let message = format!("{error}{}", advice(error));
+    if error.is_foreign() { Failure::usage(message) } else { Failure::runtime(message) }
 }
 
 /// What continues the library's text.
