@@ -17,7 +17,7 @@ const TABLE: Summary = ("lake-path", "The table: s3://BUCKET/PATH, or PATH");
 const RATE: Summary = ("rate", "Messages a second: 500, 20k, 2M");
 const DURATION: Summary = ("seconds-to-stream", "Length of a run");
 const COMMIT: Summary = ("autocommit-duration-ms", "Commit period");
-const START: Summary = ("start", "earliest, latest or a version");
+const START: Summary = ("start", "earliest, latest, a version, time or age");
 const SLO: Summary = ("slo", "The objective: 'p99<1s', 'cost<50'");
 const OUTPUT: Summary = ("output-dir", "Where results go");
 const MODEL: Summary = ("store-model", "Imitate s3-standard, s3-express or minio-lan");
@@ -151,6 +151,7 @@ const PAGES: [Page; 8] = [
                 ("format", "lines or length-prefixed"),
                 ("key-delimiter", "Split each message into key and data here"),
                 ("data-compression", "none, lz4 or zstd"),
+                ("group-commit", "Share commits with other senders"),
             ],
         ],
         examples: &[

@@ -3,10 +3,9 @@
 use super::storage::{StorageArgs, connect_for};
 use crate::exit::{Exit, Failure, interrupted};
 use crate::messages::{ReceiveOptions, receive};
-use crate::model::config::parse_start;
 use crate::system::signals;
 use s3mq_queue::storage::{LakePath, Needs, Store};
-use s3mq_queue::{Lake, Start};
+use s3mq_queue::{Lake, StartAt};
 
 /// Print a table's messages to standard output
 ///
@@ -17,9 +16,10 @@ pub(super) struct Args {
     #[arg(long, value_name = "PATH")]
     lake_path: LakePath,
 
-    /// Where to begin: `earliest`, `latest`, or a version. An existing subscription resumes at its cursor
-    #[arg(long, value_name = "WHERE", default_value = "earliest", value_parser = parse_start)]
-    start: Start,
+    /// Where to begin: `earliest`, `latest`, a version, a time (2026-12-24T08:00:00Z, or a date in UTC) or an age
+    /// (2h). An existing subscription resumes at its cursor
+    #[arg(long, value_name = "WHERE", default_value = "earliest")]
+    start: StartAt,
 
     #[command(flatten)]
     options: ReceiveOptions,

@@ -1,9 +1,11 @@
 //! The formats in which messages are printed.
 
 use std::io;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::Serialize;
+use time::OffsetDateTime;
 
 use super::output::Output;
 use crate::output::console::warn;
@@ -20,18 +22,27 @@ pub(super) enum Format {
     /// Each after its length in four bytes, big-endian
     #[value(alias = "length_prefixed")]
     LengthPrefixed,
-    /// One object a line, with position, key, and data (data_base64 if it is not UTF-8)
+    /// One object a line, with position, commit_time, key, and data (data_base64 if it is not UTF-8)
     Json,
 }
 
 #[derive(Serialize)]
 struct Envelope<'a> {
     position: Position,
+    commit_time: Option<&'a str>,
     key: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     data: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     data_base64: Option<String>,
+}
+
+/// In UTC and always with milliseconds, so that times sort as text. `None` beyond the years 1970 to 9999.
+fn rfc3339(time: SystemTime) -> Option<String> {
+    let ns = time.duration_since(UNIX_EPOCH).ok()?.as_nanos();
+    let time = OffsetDateTime::from_unix_timestamp_nanos(ns.try_into().ok()?).ok()?;
+    let (hour, minute, second, ms) = time.to_hms_milli();
+    Some(format!("{}T{hour:02}:{minute:02}:{second:02}.{ms:03}Z", time.date()))
 }
 
 /// Writes messages to standard output. It blocks while the reader is behind.
@@ -63,6 +74,7 @@ impl Printer {
         part: &BatchPart,
         positions: impl Iterator<Item = Position>,
     ) -> io::Result<()> {
+        let commit_time = part.batch.commit_time().filter(|_| self.format == Format::Json).and_then(rfc3339);
         for ((message, key), position) in part.messages().zip(part.keys()).zip(positions) {
             let (head, delimiter) = match &self.key_delimiter {
                 Some(delimiter) => (key.unwrap_or_default(), delimiter.as_str()),
@@ -88,7 +100,10 @@ impl Printer {
                 Format::Json => {
                     let data = str::from_utf8(message).ok();
                     let data_base64 = data.is_none().then(|| BASE64_STANDARD.encode(message));
-                    serde_json::to_writer(&mut self.buffer, &Envelope { position, key, data, data_base64 })?;
+                    serde_json::to_writer(
+                        &mut self.buffer,
+                        &Envelope { position, commit_time: commit_time.as_deref(), key, data, data_base64 },
+                    )?;
                     self.buffer.push(b'\n');
                 }
             }
@@ -103,5 +118,17 @@ impl Printer {
         let written = self.output.write(&self.buffer);
         self.buffer.clear();
         written
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_have_one_width() {
+        let at = |ms| rfc3339(UNIX_EPOCH + std::time::Duration::from_millis(ms));
+        assert_eq!(at(1_767_323_045_060).unwrap(), "2026-01-02T03:04:05.060Z");
+        assert_eq!(at(1 << 60), None);
     }
 }

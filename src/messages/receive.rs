@@ -14,10 +14,11 @@ use super::{STOP_GRACE, parse_key_delimiter, within};
 use crate::exit::{Exit, Failure};
 use crate::model::units::count;
 use crate::output::console::warn;
+use crate::transport::delta::resolve_start;
 use s3mq_queue::{
-    Consumer, ConsumerOptions, Delivery, Lake, Messages, Position, QueueError, Received, Start, Subscription,
-    SubscriptionError, SubscriptionHandle, SubscriptionName, SubscriptionOptions, SubscriptionType,
-    subscription_stats,
+    Consumer, ConsumerOptions, Delivery, Lake, Messages, Position, QueueError, Received, Start, StartAt,
+    Subscription, SubscriptionError, SubscriptionHandle, SubscriptionName, SubscriptionOptions,
+    SubscriptionType, subscription_stats,
 };
 
 /// How much of the data files is fetched ahead of the output.
@@ -64,19 +65,22 @@ pub(crate) struct ReceiveOptions {
 /// Prints messages until the count, the tip, `stop`, or the reader's end.
 pub(crate) async fn receive(
     lake: &Lake,
-    start: Start,
+    start: StartAt,
     options: &ReceiveOptions,
     stop: &CancellationToken,
 ) -> Result<Exit, Failure> {
     let has_keys = options.key_delimiter.is_some() || options.format == Format::Json;
     let lake = if has_keys { lake.with_keys().bound() } else { lake.bound() };
+    let printer = Printer::new(options.format, options.key_delimiter.clone()).map_err(cannot_write)?;
+    let Some(start) = stop.run_until_cancelled(resolve_start(start, &lake)).await else {
+        return Ok(Exit::Interrupted);
+    };
     let queue = ConsumerOptions {
-        start,
+        start: start?,
         max_inflight_bytes: INFLIGHT_BYTES,
         ignore_removes: options.ignore_removes,
         ..ConsumerOptions::default()
     };
-    let printer = Printer::new(options.format, options.key_delimiter.clone()).map_err(cannot_write)?;
     let left = options.count.map_or(usize::MAX, |count| count as usize);
     let mut receiver =
         Receiver { lake, options, stop, printer: Some(printer), written: Vec::new(), left, has_lost: false };

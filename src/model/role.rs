@@ -14,7 +14,7 @@ use super::text;
 use super::units::{Rate, Seconds};
 use super::workload::{PartitionBy, Share};
 use s3mq_clock::Anchor;
-use s3mq_queue::Start;
+use s3mq_queue::StartAt;
 
 /// What a process does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, strum::Display)]
@@ -160,7 +160,7 @@ impl Role {
             commit: run.commit,
             timeline: run.timeline,
             percentiles: run.percentiles,
-            start: self.first_version.map_or(Start::Earliest, Start::Version),
+            start: self.first_version.map_or(StartAt::Earliest, StartAt::Version),
             warmup_seconds,
             measured_seconds: Some(seconds(run.measured_seconds)),
             pause_seconds: pause,

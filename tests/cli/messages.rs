@@ -83,10 +83,33 @@ fn keys_positions_and_any_bytes_are_printed() {
     ];
     for (options, expected) in [("", &all[..]), ("--subscription s", &all), ("--start 3", &all[2..])] {
         let lines = received(&store, &format!("--format json {options}"));
-        let printed: Vec<Value> = lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+        let mut printed: Vec<Value> = lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+        for message in &mut printed {
+            assert!(message.as_object_mut().unwrap().remove("commit_time").unwrap().is_string());
+        }
         assert_eq!(printed, expected, "{options}");
     }
     assert!(receive(&store, "").stdout_to("/dev/null").run().exits(0).stderr.contains("several lines"));
+}
+
+#[test]
+fn a_start_may_be_a_time_a_date_or_an_age() {
+    let store = Store::start();
+    ["a\n", "b\n"].iter().for_each(|line| _ = send(&store, "", line).exits(0));
+    let json: Value = serde_json::from_str(&received(&store, "--start 3 --format json")).unwrap();
+    let from_b = received(&store, &format!("--start {}", json["commit_time"].as_str().unwrap()));
+    // The store's clock has whole seconds, so a start may be that much too early.
+    assert!(from_b.ends_with("b\n"), "{from_b}");
+    for options in ["--start 2999-01-01", "--start 2999-01-01T00:00:00+01:00 --subscription late"] {
+        assert_eq!(received(&store, options), "");
+    }
+    for options in ["--start 2001-01-01", "--start 2h", "--start 2h --subscription early"] {
+        let finished = receive(&store, options).run();
+        finished.exits(0).check(finished.stdout == "a\nb\n" && finished.stderr.contains("oldest"), options);
+    }
+    let consumed = store.s3mq("consumer --lake-path t --start 2h").run();
+    consumed.exits(0).check(consumed.stderr.contains("oldest"), "no warning");
+    receive(&store, "--start 24.12.2026").run().refuses(&["--start"]);
 }
 
 #[test]
@@ -306,7 +329,11 @@ fn the_session_in_the_manual_prints_what_it_shows() {
     let session = page.split_once("```console\n$ ").unwrap().1.split_once("```").unwrap().0;
     for (command, shown) in session.split("$ ").map(|step| step.split_once('\n').unwrap()) {
         let script = format!("{} 2>&1", command.replace("s3mq", "\"$0\""));
-        assert_eq!(shell(&store, &script).run().exits(0).stdout, shown);
+        let timeless = |text: &str| match text.split_once("\"commit_time\":") {
+            Some((before, after)) => format!("{before}{}", &after[r#""2026-12-24T08:00:00.000Z""#.len()..]),
+            None => text.to_owned(),
+        };
+        assert_eq!(timeless(&shell(&store, &script).run().exits(0).stdout), timeless(shown));
     }
 }
 

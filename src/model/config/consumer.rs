@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::{CommitArgs, PercentileArgs, PollArgs, SubscriptionArgs, TimelineArgs};
 use crate::exit::Failure;
 use crate::model::units::{Seconds, count, parse_bytes, parse_seconds_or_none};
-use s3mq_queue::{ConsumerOptions, Start};
+use s3mq_queue::{ConsumerOptions, Start, StartAt};
 
 /// The options of a consumer, whatever it receives from.
 #[derive(Clone, Debug, Args)]
@@ -38,9 +38,9 @@ pub(crate) struct ConsumerArgs {
     #[command(flatten)]
     pub(crate) percentiles: PercentileArgs,
 
-    /// Where to begin: `earliest`, `latest`, or a version
-    #[arg(long, value_name = "WHERE", default_value = "earliest", value_parser = parse_start)]
-    pub(crate) start: Start,
+    /// Where to begin: `earliest`, `latest`, a version, a time (2026-12-24T08:00:00Z, or a date in UTC) or an age (2h)
+    #[arg(long, value_name = "WHERE", default_value = "earliest")]
+    pub(crate) start: StartAt,
 
     /// Warm-up after the first message, which is not measured
     #[arg(long, value_name = "SECONDS", default_value = "0", value_parser = parse_seconds_or_none)]

@@ -19,5 +19,5 @@ pub(crate) use preload::Preload;
 pub use receiver::ConsumerError;
 pub(crate) use sender::TableSender;
 pub(crate) use store_errors::name_options_in_errors;
-pub(crate) use table::{Table, receiver};
+pub(crate) use table::{Table, receiver, resolve_start};
 pub(crate) use tables::{Tables, fired};

@@ -14,10 +14,11 @@ use super::{backlog, upkeep};
 use crate::exit::Failure;
 use crate::model::config::{ConsumerArgs, PollPolicy, ProducerArgs, SubscriptionConfig};
 use crate::model::events::Event;
+use crate::output::console::warn;
 use crate::transport::{ReceiverOf, Report, Topic};
 use s3mq_clock::Anchor;
 use s3mq_queue::storage::{LakePath, Store};
-use s3mq_queue::{CheckpointBy, ConsumerOptions, Lake, ProducerOptions};
+use s3mq_queue::{CheckpointBy, ConsumerOptions, Lake, ProducerOptions, Start, StartAt};
 
 pub(crate) struct Table {
     pub(crate) lake: Lake,
@@ -82,7 +83,7 @@ impl Topic for Table {
         report: Report<'_>,
     ) -> Result<ReceiverOf<Self>, Failure> {
         let options = ConsumerOptions {
-            start: args.start,
+            start: resolve_start(args.start, &self.lake).await?,
             poll: args.poll.policy(&args.commit).map_err(Failure::usage)?,
             max_inflight_messages: args.flow.max_inflight_messages as usize,
             max_inflight_bytes: args.flow.max_inflight_bytes as usize,
@@ -93,6 +94,13 @@ impl Topic for Table {
             (self.polled(args.poll.poll), args.subscription.subscribed(options.clone()));
         Ok(receiver(&lake, options, subscription, args.commit.interval(), stop, report).await?)
     }
+}
+
+/// Finds the version of a time, and warns if the log doesn't reach back to it.
+pub(crate) async fn resolve_start(start: StartAt, lake: &Lake) -> Result<Start, Failure> {
+    let resolved = start.resolve(lake).await?;
+    resolved.before_oldest.inspect(|oldest| warn(&oldest.to_string()));
+    Ok(resolved.start)
 }
 
 /// Opens a table, or a subscription of it.

@@ -32,7 +32,7 @@ use crate::output::console::warn;
 use crate::output::metrics;
 use crate::transport::{Closed, EndOfStream, Health, Lost, Received, Receiver, Seen, Until};
 use s3mq_clock::Anchor;
-use s3mq_queue::Start;
+use s3mq_queue::StartAt;
 
 /// The most records and bytes that are taken from the client at once. The first of them waits for the last.
 const MAX_RECORDS: usize = 256;
@@ -94,11 +94,13 @@ impl TopicReceiver {
     ) -> Result<Self, Failure> {
         let (KafkaTopic { settings, address }, began) = (topic, Instant::now());
         let start = match args.start {
-            Start::Version(_) => {
-                return Err(Failure::usage("Kafka has no versions; give --start earliest or latest"));
+            StartAt::Earliest if !address.is_of_a_bench() => Offset::Beginning,
+            StartAt::Earliest | StartAt::Latest => Offset::End,
+            _ => {
+                return Err(Failure::usage(
+                    "Kafka has no versions, and is not started from a time; give --start earliest or latest",
+                ));
             }
-            Start::Earliest if !address.is_of_a_bench() => Offset::Beginning,
-            Start::Earliest | Start::Latest => Offset::End,
         };
         let probe = Probe::new(settings)?;
         probe.brokers().await?;
