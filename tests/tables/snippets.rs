@@ -32,11 +32,18 @@ async fn queue(store: &TestStore) -> (Lake, String) {
     (lake, (0..20).map(|n| format!("{}.{}\n", n / 10, n % 10)).collect())
 }
 
+/// A query returns rows in any order.
+fn sorted(lines: &str) -> String {
+    let mut lines: Vec<_> = lines.split_inclusive('\n').collect();
+    lines.sort_unstable();
+    lines.concat()
+}
+
 async fn python_appends_and_reads(store: &TestStore) {
     let (lake, sent) = queue(store).await;
     let mut consumer =
         Consumer::open(&lake, ConsumerOptions { start: Start::Latest, ..options() }).await.unwrap();
-    assert_eq!(run_python(store, "", &snippet("Python", store, &lake)), sent + "hello\n");
+    assert_eq!(sorted(&run_python(store, "", &snippet("Python", store, &lake))), sent + "hello\n");
     let Received::Batch(batch) = next(&mut consumer).await.unwrap() else { panic!("a batch") };
     assert_eq!(batch.messages().collect::<Vec<_>>(), [b"hello"]);
 }
@@ -55,5 +62,5 @@ for (message,) in database.execute({sql:?}).fetchall():
     print(message)
 "#
     );
-    assert_eq!(run_python(store, "", &script), sent);
+    assert_eq!(sorted(&run_python(store, "", &script)), sent);
 }
