@@ -338,6 +338,19 @@ fn the_session_in_the_manual_prints_what_it_shows() {
 }
 
 #[test]
+fn the_example_in_the_readme_sends_receives_and_acknowledges() {
+    let code = include_str!("../../examples/quickstart.rs").split_once("\n\n").unwrap().1;
+    assert!(include_str!("../../README.md").contains(&format!("```rust\n{code}```")));
+    let example = std::path::Path::new(env!("CARGO_BIN_EXE_s3mq")).with_file_name("examples/quickstart");
+    assert!(example.exists(), "`cargo test` builds it, or cargo build --release --examples");
+    let store = Store::start();
+    assert_eq!(store.reached_by(by(&[example.to_str().unwrap()], "")).run().exits(0).stdout, "paid\n");
+    let left = |options: &str| store.s3mq(&format!("receive --lake-path orders -K : {options}")).run();
+    assert_eq!(left("").exits(0).stdout, "ann:paid\n");
+    assert_eq!(left("--subscription billing").exits(0).stdout, "");
+}
+
+#[test]
 fn a_consumer_takes_sent_messages_for_no_loss() {
     let store = Store::start();
     send(&store, "", "a\nb\n").exits(0);
