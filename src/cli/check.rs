@@ -10,7 +10,7 @@ use crate::exit::Exit;
 use crate::output::console::say;
 use crate::system::signals;
 use crate::transport::delta::floor;
-use s3mq_queue::storage::{Prefix, RoundTrip, Store, Trip, UploadSettings, if_match_creates, round_trips_of};
+use s3mq_queue::storage::{Prefix, RoundTrip, Trip, UploadSettings, if_match_creates, round_trips_of};
 
 /// Test that a store can carry a queue, and measure its round trips
 #[derive(Debug, ClapArgs)]
@@ -79,7 +79,7 @@ async fn check_store(args: Args) -> Result<Exit, Failure> {
         let ms = |percentile| trip.percentile_us(percentile) as f64 / 1e3;
         say(&format!("{:<16} {:>9.2} {:>9.2}", trip.request, ms(50.0), ms(99.0)));
     }
-    findings(&store, &trips).into_iter().flatten().for_each(|finding| say(&finding));
+    findings(&trips, store.why_no_notifications()).into_iter().flatten().for_each(|finding| say(&finding));
     let creates =
         stop.run_until_cancelled(if_match_creates(&store, &args.prefix)).await.ok_or_else(interrupted)??;
     say(match creates {
@@ -95,7 +95,7 @@ async fn check_store(args: Args) -> Result<Exit, Failure> {
 }
 
 /// What follows from the round trips.
-fn findings(store: &Store, trips: &[RoundTrip]) -> Option<Vec<String>> {
+fn findings(trips: &[RoundTrip], why_no_notifications: Option<String>) -> Option<Vec<String>> {
     let us = |trip: Trip, percentile| Some(trip.among(trips)?.percentile_us(percentile));
     let floor_ms = floor::of(trips)? as f64 / 1e3;
     let floor =
@@ -108,7 +108,7 @@ fn findings(store: &Store, trips: &[RoundTrip]) -> Option<Vec<String>> {
         }
         false => "no lock of keys showed: a GET during a PUT was not clearly slower than the two in a row",
     };
-    let notifications = match (Trip::Notification.among(trips), store.why_no_notifications()) {
+    let notifications = match (Trip::Notification.among(trips), why_no_notifications) {
         (Some(_), _) => {
             "notifications work: consumers use them, with about one GET of the log a commit".to_owned()
         }
@@ -119,4 +119,20 @@ fn findings(store: &Store, trips: &[RoundTrip]) -> Option<Vec<String>> {
     };
     let advice = floor::advice(trips).map(str::to_owned);
     Some([floor, lock.to_owned(), notifications].into_iter().chain(advice).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn slow_gets_get_advice_unless_everything_is_slow() {
+        for (others_us, is_advised) in [(1_000, true), (41_000, false)] {
+            let trips = TRIPS.map(|trip| RoundTrip {
+                request: trip.name(),
+                sorted_us: vec![if trip == Trip::Get { 41_000 } else { others_us }],
+            });
+            assert_eq!(findings(&trips, None).unwrap().concat().contains("TCP_NODELAY"), is_advised);
+        }
+    }
 }

@@ -204,7 +204,7 @@ fn a_store_that_lists_in_another_order_carries_a_queue() {
         let summary = consumed.event("consumed");
         consumed.check(summary["received"] == *committed && summary["lost_files"] == 0, &summary);
     }
-    let bench = at(store.s3mq(BENCH), &gateway).run();
+    let bench = at(store.s3mq(BENCH), &gateway).arg("--arrival=burst").run();
     bench.exits(0);
     let result: Value = serde_json::from_str(&bench.read("benchmark-results/100.json")).unwrap();
     let verdict = &result["result"]["verdict"];
@@ -490,28 +490,6 @@ fn a_lock_is_given_back_on_condition() {
         puts[1..].iter().all(|head| has_header(head, "if-match") || has_header(head, "if-none-match")),
         "{puts:?}"
     );
-}
-
-/// Nagle's algorithm at the store: a small answer waits for the client's delayed acknowledgement, some 40 ms.
-#[test]
-fn a_store_that_holds_small_answers_back_is_recognised() {
-    // GETs must take 35 to 60 ms, and PUTs a third of that, so no disk is involved.
-    let store = Store::of(s3mq("serve").with_priority().spawn());
-    let nagle = Gateway::changing(store.endpoint(), |head, answer| {
-        if head.starts_with("GET ") {
-            std::thread::sleep(Duration::from_millis(41));
-        }
-        answer
-    });
-    let check = at(store.s3mq("check --round-trips 5"), &nagle).with_priority().run();
-    check.exits(0).check(check.stdout.contains("TCP_NODELAY"), "what to set");
-    // One that is slow at everything isn't.
-    let slow = Gateway::changing(store.endpoint(), |_, answer| {
-        std::thread::sleep(Duration::from_millis(41));
-        answer
-    });
-    let check = at(store.s3mq("check --round-trips 5"), &slow).run();
-    check.exits(0).check(!check.stdout.contains("TCP_NODELAY"), "it is slow at everything");
 }
 
 /// Signatures carry a time: a clock that is off is no matter of the policy.
