@@ -224,14 +224,20 @@ pub(super) fn refused(store: &Store, what: &str, error: Error) -> StorageError {
 
 /// Describes how many objects are left below `prefix`; without the number if listing them takes longer than [`STOP_GRACE`].
 pub(crate) async fn what_is_left(store: &Store, prefix: &Prefix) -> String {
+    left_below(store, prefix).await.unwrap_or_else(|| format!("no object is left below `{prefix}`"))
+}
+
+/// Like [`what_is_left`]; `None` if nothing is.
+pub(super) async fn left_below(store: &Store, prefix: &Prefix) -> Option<String> {
     let listing = store.objects().list(Some(prefix.path()));
     let count = listing.try_fold(0_u64, |count, _| future::ready(Ok(count + 1)));
     let objects = match tokio::time::timeout(STOP_GRACE, count).await {
+        Ok(Ok(0)) => return None,
         Ok(Ok(1)) => "1 object is".to_owned(),
         Ok(Ok(count)) => format!("{count} objects are"),
         Ok(Err(_)) | Err(_) => "objects are".to_owned(),
     };
-    format!("{objects} left below `{prefix}`")
+    Some(format!("{objects} left below `{prefix}`"))
 }
 
 /// How long it may take to clean up after a stop, or to count what is left.

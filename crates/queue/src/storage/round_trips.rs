@@ -8,7 +8,7 @@ use object_store::{Error, ObjectStore, ObjectStoreExt, PutPayload};
 use tokio::sync::mpsc;
 use uuid::Uuid;
 
-use super::preflight::{PREFLIGHT, STOP_GRACE, cleaned_up, create, refused, what_is_left};
+use super::preflight::{PREFLIGHT, STOP_GRACE, cleaned_up, create, left_below, refused};
 use super::{Created, Prefix, StorageError, Store};
 use s3mq_clock::{Timer, monotonic_ns};
 
@@ -125,8 +125,10 @@ pub async fn round_trips_of(
     let written = listing.map_ok(|object| object.location).boxed();
     let deleted = store.objects().delete_stream(written).try_for_each(|_| future::ready(Ok(())));
     let Some(measured) = measured else {
-        if !matches!(tokio::time::timeout(STOP_GRACE, deleted).await, Ok(Ok(()))) {
-            tracing::warn!("{}", what_is_left(store, &directory).await);
+        if !matches!(tokio::time::timeout(STOP_GRACE, deleted).await, Ok(Ok(())))
+            && let Some(left) = left_below(store, &directory).await
+        {
+            tracing::warn!("{left}");
         }
         return Ok(None);
     };
