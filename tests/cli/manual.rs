@@ -82,7 +82,7 @@ fn a_check_says_what_it_tried_and_leaves_nothing() {
     let finished = store.s3mq("check --round-trips 3").run();
     finished.exits(0);
     let tried = finished.stdout.lines().filter(|line| line.starts_with("ok  ")).count();
-    finished.check(tried == 8, "not every check has its line");
+    finished.check(tried == 9, "not every check has its line");
     for trip in ["PUT ", "conditional PUT ", "GET ", "absent GET ", "LIST "] {
         let line = finished.stdout.lines().find(|line| line.starts_with(trip));
         let figures =
