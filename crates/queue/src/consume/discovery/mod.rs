@@ -68,15 +68,19 @@ impl Schedule {
         };
         let directory =
             if prefetch_bytes > 0 { lake.prefix().clone() } else { lake.prefix().child("_delta_log") };
-        let is_minio = lake.store().server().is_some_and(|server| server.to_lowercase().contains("minio"));
+        let hints = Hints::listen(&listened, &directory);
+        if matches!(poll, Poll::Adaptive { .. }) {
+            // After listening: it sends nothing if the store was asked already.
+            lake.store().probe_key_lock(&directory);
+        }
         Self {
             lake: lake.clone(),
             poll,
-            hints: Hints::listen(&listened, &directory),
+            hints,
             prefetch: Prefetch::new(lake.clone(), prefetch_bytes),
             polling: None,
             overtaken: 0,
-            locks_until: if is_minio { u64::MAX } else { 0 },
+            locks_until: 0,
             poll_at_ns: 0,
             timer: Timer::new(),
             unix_ns: anchor.now_us() as f64 * 1e3 - monotonic_ns() as f64,
@@ -158,7 +162,8 @@ impl Schedule {
 
     /// The way of polling that fits now. It starts afresh when it changes.
     fn polling(&mut self, version: u64) -> Option<&mut Polling> {
-        let is_locking = version < self.locks_until && matches!(self.poll, Poll::Adaptive { .. });
+        let locks = version < self.locks_until || self.lake.store().may_lock_keys();
+        let is_locking = locks && matches!(self.poll, Poll::Adaptive { .. });
         self.polling = match (self.polling.take(), is_locking) {
             _ if self.hints.are_reliable() => None,
             (same @ Some(Polling::BehindIt(_)), true) | (same @ Some(Polling::AtTheCommit(_)), false) => same,

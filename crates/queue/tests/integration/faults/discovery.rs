@@ -129,7 +129,7 @@ async fn polls_stay_out_of_the_way_of_commits_where_keys_are_locked() {
     let store = store(minio(), None).await;
     let reader = connect(&store).await.without_notifications();
     through(&[connect(&store).await], &reader, 100).await;
-    assert_eq!(sent(&reader, Purpose::Listen), 0);
+    assert_eq!(sent(&reader, Purpose::Listen), 1);
     let collisions = store.server.as_ref().unwrap().lock_collisions();
     assert!(collisions < 40, "{collisions}");
 }
