@@ -210,10 +210,13 @@ async fn an_incomplete_checkpoint_beside_an_older_whole_one_is_passed_over(store
     let hint = r#"{"version":7,"size":10,"parts":2}"#;
     put(store, &Path::from(format!("{log}/_last_checkpoint")), hint).await;
     clean(store, &lake, 0..4).await;
-    for start in [Start::Version(5), Start::Earliest] {
+    // The table still has the rows of the cleaned versions, so the earliest are those of a snapshot.
+    for (start, writer) in [(Start::Version(5), Some(by)), (Start::Earliest, None)] {
         let mut reader = Consumer::open(&lake, ConsumerOptions { start, ..options() }).await.unwrap();
         match next(&mut reader).await.unwrap() {
-            Received::Batch(batch) => assert_eq!(batch.origin.unwrap().by, by),
+            Received::Batch(batch) => {
+                assert_eq!((batch.len(), batch.origin.map(|origin| origin.by)), (10, writer))
+            }
             other => panic!("{other:?}"),
         }
     }

@@ -6,7 +6,8 @@ use object_store::ObjectStoreExt;
 use s3mq_queue::storage::Purpose::{CommitGetHit, CommitGetMiss, DataGet};
 use s3mq_queue::storage::{Config, Store};
 use s3mq_queue::{
-    Batch, Consumer, ConsumerOptions, Lake, Poll, PreloadOptions, QueueError, Received, Start, preload,
+    Batch, Consumer, ConsumerOptions, Lake, Poll, PreloadOptions, QueueError, Received, RetentionOptions,
+    Start, maintain, preload,
 };
 use s3mq_server::{Faults, Server};
 
@@ -154,4 +155,55 @@ async fn throttled_and_missing_answers_change_nothing_that_is_delivered() {
     let (proxy, throttled) = behind(&lake, rules).await;
     take(&mut Consumer::open(&throttled, options()).await.unwrap(), 0..150).await;
     assert!(proxy.fault_counts().iter().all(|count| count.fired > 0));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_entry_that_listings_omit_is_neither_skipped_nor_missed() {
+    let store = TestStore::embedded().await;
+    for (omitted, checkpoint_interval) in [(0, 0), (1, 0), (5, 0), (0, 5), (5, 5)] {
+        let lake = lake(&store, "omitted");
+        fill(&lake, 5, checkpoint_interval).await;
+        let rules = format!("[[rule]]\naction = 'omit'\nlisted = '*/{omitted:020}.json'");
+        let (proxy, omitting) = behind(&lake, &rules).await;
+        for start in [Start::Earliest, Start::Version(0)] {
+            let mut consumer = Consumer::open(&omitting, from(start)).await.unwrap();
+            assert_eq!((consumer.first_version(), consumer.missing_history()), (0, None));
+            consumer.ask();
+            take(&mut consumer, 0..5).await;
+            assert!(consumer.next_or_nothing().await.unwrap().is_none());
+        }
+        assert!(proxy.fault_counts()[0].fired > 0);
+    }
+}
+
+/// Retention leaves a large file as it is, so the first file of the log shows nothing.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn files_that_retention_compacted_and_another_client_vacuumed_come_from_a_snapshot() {
+    let store = TestStore::embedded().await;
+    let lake = lake(&store, "vacuumed");
+    let mut large = producer(&lake, 0).await;
+    large.append(Batch::from_iter([vec![0; 5 << 20]])).await.unwrap();
+    large.finish().await.unwrap();
+    let kept = data_files(&store, &lake).await;
+    fill(&lake, 2, 0).await;
+    let small = data_files(&store, &lake).await;
+    let day = Duration::from_secs(86_400);
+    let retention = RetentionOptions {
+        retention: day,
+        deleted_file_retention: day,
+        compact: true,
+        files_a_commit: 2,
+        keep_unacknowledged: false,
+        clear_append_only: false,
+    };
+    assert_eq!(maintain(&lake, &retention).await.unwrap().compacted_files, 2);
+    assert_eq!(Consumer::open(&lake, options()).await.unwrap().snapshot(), None);
+    for file in small.iter().filter(|file| !kept.contains(file)) {
+        store.store.objects().delete(file).await.unwrap();
+    }
+    let mut consumer = Consumer::open(&lake, options()).await.unwrap();
+    for messages in [2, 1] {
+        let received = next(&mut consumer).await.unwrap();
+        assert!(matches!(&received, Received::Batch(batch) if batch.len() == messages));
+    }
 }
