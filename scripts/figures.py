@@ -22,6 +22,7 @@ from typing import Any
 from benchmarks import (
     beside_kafka,
     calibration,
+    catch_up,
     fleet,
     floor,
     kafka,
@@ -96,6 +97,26 @@ PARTS = {
         old_table.measure, {"docs/retention.md": old_table.render}, {"seconds": 4, "versions": 20_000}, {"versions": 20}
     ),
     "subscriptions": Part(subscriptions.measure, {MEASUREMENTS: subscriptions.render}, {"seconds": 6, "rounds": 1}),
+    "catch-up": Part(
+        catch_up.measure,
+        {"docs/catching-up.md": catch_up.render},
+        {
+            "versions": 10_000,
+            "minio_versions": 3_000,
+            "throttled_versions": 4_000,
+            "large_files": 100,
+            "long_versions": 100_000,
+            "only": [*catch_up.WORKS],
+        },
+        {
+            "versions": 50,
+            "minio_versions": 50,
+            "throttled_versions": 50,
+            "large_files": 3,
+            "long_versions": 100,
+            "only": ["modelled", "minio-1", "large", "throttled", "long"],
+        },
+    ),
     "capacity": Part(
         beside_kafka.capacity, {MEASUREMENTS: beside_kafka.render_capacity}, {"seconds": 10}, servers=(MINIO, KAFKA)
     ),
