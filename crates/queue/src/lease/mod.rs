@@ -129,8 +129,34 @@ impl<T: LeaseState> LeaseObject<T> {
         Self { store: store.clone(), key, state: PhantomData }
     }
 
-    /// The record and its version; `None` if there is no object.
+    /// The record and its version; `None` if the store says twice that there is no object.
     pub(super) async fn read(&self) -> Result<Option<(Record<T>, UpdateVersion)>, LeaseError> {
+        match self.read_once().await? {
+            None => self.read_once().await,
+            found => Ok(found),
+        }
+    }
+
+    /// The record and its version. If there seems to be none, writes one with this state that nobody holds. Only that
+    /// write proves that the object was missing, and it makes later writes of a former holder fail.
+    pub(super) async fn read_or_fence(&self, state: T) -> Result<(Record<T>, UpdateVersion), LeaseError> {
+        let ended =
+            Record { generation: 0, holder: None, id: Uuid::new_v4(), renewal: 0, duration_ms: 0, state };
+        for _ in 0..MAX_TRIES {
+            if let Some(found) = self.read_once().await? {
+                return Ok(found);
+            }
+            match self.put(&ended, PutMode::Create).await {
+                Ok(version) => return Ok((ended, version)),
+                Err(error) if !is_refused(&error) => return Err(self.failed(&error)),
+                Err(_) => {}
+            }
+        }
+        let detail = "the store says that it exists, but it can't be read".to_owned();
+        Err(LeaseError::Store { key: self.key.clone(), detail })
+    }
+
+    async fn read_once(&self) -> Result<Option<(Record<T>, UpdateVersion)>, LeaseError> {
         // Its holder may be writing it, and MinIO lets a GET sleep that meets a PUT.
         let get = |_| {
             let (objects, key) = (self.store.objects().clone(), self.key.clone());

@@ -2,12 +2,18 @@
 //! newer than the last old entry, the oldest first. The remaining log begins with an entry that has a checkpoint, so that
 //! the table can be opened at every remaining version, even after an interrupted cleanup.
 
+use std::collections::BTreeSet;
+
 use futures::{StreamExt, stream};
 use object_store::path::Path;
 
 use crate::error::QueueError;
+use crate::log::entries::oldest_version;
 use crate::log::lake::{Lake, checkpoint_name, version_of_entry, version_of_log_file};
 use crate::table::ownership::delete;
+
+/// A longer gap in a listing is taken for a gap in the log, as after a late entry.
+const MAX_UNLISTED: u64 = 1_000;
 
 /// Deletes the files of the log that were written before `before_ms`, in Unix milliseconds, up to the newest checkpoint
 /// among them. Returns how many, and when the oldest remaining entry was written.
@@ -16,11 +22,12 @@ pub(super) async fn clean(lake: &Lake, before_ms: i64) -> Result<(u64, Option<i6
 }
 
 async fn clean_once(lake: &Lake, before_ms: i64) -> Result<(u64, Option<i64>), QueueError> {
+    let Some(oldest) = oldest_version(lake).await? else { return Ok((0, None)) };
     let log = lake.prefix().child("_delta_log");
     let mut listing = lake.store().objects().list(Some(log.path()));
-    // Files that were listed and not deleted, with the version at the start of their names.
-    let mut listed: Vec<(u64, Path)> = Vec::new();
-    let (mut deleted, mut oldest_ms, mut checkpoint) = (0, None, None);
+    // Files that were found and not deleted, with the version at the start of their names.
+    let mut found: BTreeSet<(u64, Path)> = BTreeSet::new();
+    let (mut deleted, mut oldest_ms, mut checkpoint, mut next) = (0, None, None, oldest);
     while let Some(object) = listing.next().await {
         let object =
             object.map_err(|error| lake.failed(format!("LIST of the log of {}", lake.describe()), &error))?;
@@ -31,20 +38,26 @@ async fn clean_once(lake: &Lake, before_ms: i64) -> Result<(u64, Option<i64>), Q
             checkpoint = Some(version);
         } else if version_of_entry(name).is_some() {
             let written_ms = object.last_modified.timestamp_millis();
-            oldest_ms.get_or_insert(written_ms);
+            if version <= oldest {
+                oldest_ms.get_or_insert(written_ms);
+            }
             if written_ms >= before_ms {
                 break;
             }
+            // An entry that the listing lacks would stay, with a gap after it.
+            let unlisted = next.max(version.saturating_sub(MAX_UNLISTED))..version;
+            found.extend(unlisted.map(|version| (version, lake.entry_key(version))));
+            next = version + 1;
             // A checkpoint is listed before the entry of its version.
             if checkpoint == Some(version) {
-                let kept = listed.split_off(listed.partition_point(|(listed, _)| *listed < version));
-                let old = std::mem::replace(&mut listed, kept);
+                let kept = found.split_off(&(version, Path::default()));
+                let old = std::mem::replace(&mut found, kept);
                 deleted += old.len() as u64;
                 delete(lake, stream::iter(old).map(|(_, path)| Ok(path)).boxed()).await?;
                 oldest_ms = Some(written_ms);
             }
         }
-        listed.push((version, object.location));
+        found.insert((version, object.location));
     }
     Ok((deleted, oldest_ms))
 }

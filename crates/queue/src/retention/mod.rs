@@ -18,7 +18,6 @@ mod vacuum;
 
 use std::time::Duration;
 
-use object_store::ObjectStoreExt;
 use serde::{Deserialize, Serialize};
 
 use self::append_only::open_for_removal;
@@ -200,13 +199,16 @@ const COMMIT_TAKES: Duration = Duration::from_secs(600);
 /// The earliest `modificationTime` of data files with messages that a subscription hasn't acknowledged, in Unix
 /// milliseconds; `i64::MAX` if there are none.
 async fn unacknowledged_since_ms(lake: &Lake, table: &Opened) -> Result<i64, QueueError> {
-    let Some((version, name)) = slowest_subscription(lake, table).await? else { return Ok(i64::MAX) };
-    // If that version is gone, the subscription has yet to acknowledge everything that is left.
-    let Some(first) = lake.list_versions(version.checked_sub(1), 1).await?.first().copied() else {
+    let Some((mark, name)) = slowest_subscription(lake, table).await? else { return Ok(i64::MAX) };
+    if mark.is_in_snapshot() {
+        tracing::info!("the subscription {name} keeps the whole table");
+        return Ok(0);
+    }
+    if mark.version > table.version {
         return Ok(i64::MAX);
-    };
-    let entry = lake.store().objects().head(&lake.entry_key(first)).await;
-    let entry = entry.map_err(|error| lake.failed(format!("HEAD of version {first}"), &error))?;
-    tracing::info!("the subscription {name} keeps what was committed from version {first} on");
-    Ok(entry.last_modified.timestamp_millis() - COMMIT_TAKES.as_millis() as i64)
+    }
+    tracing::info!("the subscription {name} keeps what was committed from version {} on", mark.version);
+    // If that version is gone, the subscription has yet to acknowledge everything that is left.
+    let written_ms = lake.written_ms(&lake.entry_key(mark.version)).await?;
+    Ok(written_ms.map_or(0, |written_ms| written_ms - COMMIT_TAKES.as_millis() as i64))
 }

@@ -2,12 +2,12 @@
 //! holder's renewal brings a deleted object back on stores that accept `If-Match` for a missing key.
 
 use super::SubscriptionError;
-use super::members::{member_objects, take_from_members};
+use super::directory::{cursor_object, take_from_members};
 use super::state::State;
 use crate::consume::consumer::Start;
 use crate::error::QueueError;
-use crate::lease::{LeaseError, LeaseObject, Record};
-use crate::log::entry::Entry;
+use crate::lease::Record;
+use crate::log::entries::{Entries, oldest_version};
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::{CURSOR, SubscriptionName};
 use crate::table::identity::check_entry;
@@ -18,7 +18,7 @@ const MAX_SKEW_MS: i64 = 900_000;
 
 /// Opens the table, which binds `lake` to it; `None` if there is none yet.
 pub(super) async fn open_if_there(lake: &Lake) -> Result<Option<Opened>, QueueError> {
-    if lake.list_versions(None, 1).await?.is_empty() { Ok(None) } else { open(lake).await.map(Some) }
+    if oldest_version(lake).await?.is_none() { Ok(None) } else { open(lake).await.map(Some) }
 }
 
 /// Binds `lake` to its table, and deletes the subscription if it is that of an earlier table. Fails if its position, or
@@ -28,7 +28,7 @@ pub(super) async fn bind(
     name: &SubscriptionName,
     start: Start,
 ) -> Result<(), SubscriptionError> {
-    let cursor = LeaseObject::<State>::new(lake.store(), name.object_key(lake, CURSOR));
+    let cursor = cursor_object(lake, name);
     loop {
         // Before the table, so that the log has at least what the cursor has passed.
         let mut saved = cursor.read().await?.filter(|(record, _)| !record.state.is_deleted);
@@ -77,7 +77,7 @@ pub(super) async fn is_stale(
             return Ok(false);
         }
         // It is the same log if it began with this id.
-        let first = lake.read_entry(0).await?.and_then(|entry| Entry::parse(&entry).ok());
+        let first = Entries::new(lake, [0]).next().await?.and_then(|first| first.parse().ok()?);
         let Some(first) = first.filter(|first| first.metadata.as_ref().is_some_and(|first| first.id == *id))
         else {
             return Ok(true);
@@ -97,15 +97,4 @@ pub(super) async fn is_stale(
         Some(first_ms) => is_later(first_ms) && is_later(created_ms.saturating_add(MAX_SKEW_MS)),
         None => table.metadata.created_time.is_some_and(is_later),
     })
-}
-
-/// Ends the leases of all members by writing them. The next coordinator deletes their objects.
-pub(super) async fn expel_members(lake: &Lake, name: &SubscriptionName) -> Result<(), LeaseError> {
-    for (_, member) in member_objects(lake, name).await? {
-        while let Some((record, version)) = member.read().await?
-            && record.holder.is_some()
-            && !member.expel(record, version).await?
-        {}
-    }
-    Ok(())
 }

@@ -14,6 +14,7 @@ use uuid::Uuid;
 
 use super::binding::bind;
 use super::dead_letters::DeadLetters;
+use super::directory::{cursor_object, member_object, register};
 use super::handle::{Activity, SubscriptionHandle, WaitReason};
 use super::members::Membership;
 use super::messages::Messages;
@@ -25,10 +26,10 @@ use crate::consume::consumer::Followed;
 use crate::consume::position::Position;
 use crate::consume::received::{LostFile, Received, ReceivedBatch};
 use crate::error::QueueError;
-use crate::lease::{LeaseError, LeaseObject, RENEWALS, Taken, Watch};
+use crate::lease::{LeaseError, RENEWALS, Taken, Watch};
 use crate::log::entry::EndOfStream;
 use crate::log::lake::Lake;
-use crate::log::subscription_keys::{CURSOR, SubscriptionName};
+use crate::log::subscription_keys::SubscriptionName;
 
 /// What was read and not dispatched yet, in table order.
 #[derive(Debug)]
@@ -157,7 +158,11 @@ impl Subscription {
             membership: None,
             is_full: false,
         };
-        match subscription.begin(id, before).await {
+        let begun = async {
+            subscription.begin(id, before).await?;
+            Ok(register(&subscription.lake, &subscription.name).await?)
+        };
+        match begun.await {
             Ok(()) => Ok(subscription),
             Err(error) => {
                 // The first error says what is wrong.
@@ -555,8 +560,7 @@ async fn take_over(
             }
             State::of_type(before, lake, name, options.subscription_type)
         };
-        let cursor = LeaseObject::new(lake.store(), name.object_key(lake, CURSOR));
-        match cursor.take(&mut watch, &holder(id), options.lease, of_type).await {
+        match cursor_object(lake, name).take(&mut watch, &holder(id), options.lease, of_type).await {
             Err(SubscriptionError::Lease(LeaseError::Held { holder, .. })) => {
                 if options.subscription_type == SubscriptionType::Exclusive {
                     return Err(SubscriptionError::Held { name: name.clone(), holder });
@@ -576,10 +580,10 @@ async fn take_part(
     id: Uuid,
     options: &SubscriptionOptions,
 ) -> Result<Taken<State>, SubscriptionError> {
-    let cursor = LeaseObject::<State>::new(lake.store(), name.object_key(lake, CURSOR)).read().await?;
+    let cursor = cursor_object(lake, name).read().await?;
     // Fails for a subscription of another type before anything is written.
     State::of_type(cursor.as_ref().map(|(record, _)| record), lake, name, options.subscription_type)?;
-    let own = LeaseObject::new(lake.store(), name.member_key(lake, id));
+    let own = member_object(lake, name, id);
     let new = |_: Option<&_>| State::of_type(None, lake, name, options.subscription_type);
     own.take(&mut Watch::default(), &holder(id), options.lease, new).await
 }

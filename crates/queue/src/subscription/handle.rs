@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::messages::Messages;
 use super::slots::Slots;
-use super::{SubscriptionError, SubscriptionOptions, stats};
+use super::{SubscriptionError, SubscriptionOptions, directory};
 use crate::consume::position::Position;
 use crate::lease::Lease;
 use crate::log::lake::Lake;
@@ -178,7 +178,7 @@ impl SubscriptionHandle {
             return Ok(false);
         }
         let mark_delete = match self.options.subscription_type.has_members() {
-            true => stats::read(&self.lake, &self.name).await?.mark_delete(),
+            true => directory::read(&self.lake, &self.name).await?.0.mark_delete(),
             false => mark_delete.unwrap_or_default(),
         };
         Ok(mark_delete.version > ended && self.lake.read_entry(mark_delete.version).await?.is_none())

@@ -3,14 +3,14 @@
 //! Each member has an object of its own: a lease with the cursors of the slots that it owns. One member is the coordinator.
 //! It holds the lease of the subscription's `cursor.json` and writes the assignment there, which says who owns which slot.
 //! To move a slot, it names the next owner. The old owner stops dispatching the slot's messages and gives it back when none
-//! is pending; then the next owner gets it. A member that doesn't renew its lease loses its slots.
+//! is pending; then the next owner gets it. A member that doesn't renew its lease loses its slots, but only after a write
+//! of its object has made sure that it saves nothing more.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::TryStreamExt;
-use object_store::{ObjectStore, ObjectStoreExt};
+use object_store::ObjectStoreExt;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -19,15 +19,16 @@ use uuid::Uuid;
 
 use super::binding::open_if_there;
 use super::consumer::holder;
+use super::directory::{cursor_object, member_ids, member_object};
 use super::handle::SubscriptionHandle;
 use super::slots::SlotRecord;
 use super::state::State;
 use super::{SubscriptionError, SubscriptionOptions, SubscriptionType};
 use crate::consume::consumer::Consumer;
 use crate::error::QueueError;
-use crate::lease::{Lease, LeaseError, LeaseObject, RENEWALS, Watch};
+use crate::lease::{Lease, LeaseError, RENEWALS, Watch};
 use crate::log::lake::Lake;
-use crate::log::subscription_keys::{CURSOR, MEMBERS, SubscriptionName, member_of};
+use crate::log::subscription_keys::SubscriptionName;
 
 /// How often a member reads the assignment during a lease.
 const LOOKS: u32 = 6;
@@ -159,17 +160,13 @@ impl MemberTask {
         Ok(assignment)
     }
 
-    fn assignment_object(&self) -> LeaseObject<State> {
-        LeaseObject::new(self.shared.lake.store(), self.shared.name.object_key(&self.shared.lake, CURSOR))
-    }
-
     /// The assignment, if another member holds the coordinator's lease.
     async fn read_assignment(&mut self) -> Result<Option<State>, SubscriptionError> {
-        let object = self.assignment_object();
+        let SubscriptionHandle { lake, name, options, .. } = &*self.shared;
+        let object = cursor_object(lake, name);
         let Some((record, version)) = object.read().await? else { return Ok(None) };
         let is_held = record.holder.is_some()
             && self.watch.time_left(&object, &record, &version).await? != Some(Duration::ZERO);
-        let SubscriptionHandle { lake, name, options, .. } = &*self.shared;
         is_held.then(|| State::of_type(Some(&record), lake, name, options.subscription_type)).transpose()
     }
 
@@ -182,7 +179,7 @@ impl MemberTask {
             }
             State::of_type(before, lake, name, options.subscription_type)
         };
-        let object = self.assignment_object();
+        let object = cursor_object(lake, name);
         let taken = object.take(&mut self.watch, &holder(self.id), options.lease, next).await?;
         let assignment = Arc::new(Mutex::new(taken.state().clone()));
         let (kept, slots, lake) = (assignment.clone(), self.shared.slots.clone(), lake.clone());
@@ -239,8 +236,8 @@ impl Coordinator {
         if let Some(over) = self.lease.is_over() {
             return Err(over.into());
         }
-        let members = self.read_members(lake, name).await?;
         let before = self.assignment.lock().clone();
+        let members = self.read_members(lake, name, &before).await?;
         let mut assignment = before.clone();
         if assignment.slots.is_empty() {
             let opened = Consumer::open(lake, options.consumer.clone()).await?;
@@ -270,14 +267,21 @@ impl Coordinator {
         Ok(assignment)
     }
 
+    /// Reads all members. Each owner of a slot is among them.
     async fn read_members(
         &mut self,
         lake: &Lake,
         name: &SubscriptionName,
+        assignment: &State,
     ) -> Result<BTreeMap<Uuid, MemberState>, SubscriptionError> {
         let mut members = BTreeMap::new();
-        for (id, object) in member_objects(lake, name).await? {
-            let Some((record, version)) = object.read().await? else { continue };
+        for id in member_ids(lake, name, assignment).await? {
+            let object = member_object(lake, name, id);
+            let found = match assignment.slots.values().any(|slot| slot.owner == Some(id)) {
+                true => Some(object.read_or_fence(State::default()).await?),
+                false => object.read().await?,
+            };
+            let Some((record, version)) = found else { continue };
             let known = self.members.entry(id).or_default();
             let mut is_gone = record.holder.is_none();
             let state = record.state.clone();
@@ -323,46 +327,6 @@ impl Coordinator {
             }
         }
     }
-}
-
-/// Updates `state` with the cursors that its members have saved. Returns how many of them hold their lease; `None` for a
-/// type without members.
-pub(super) async fn take_from_members(
-    lake: &Lake,
-    name: &SubscriptionName,
-    state: &mut State,
-) -> Result<Option<usize>, LeaseError> {
-    if !state.subscription_type.has_members() {
-        return Ok(None);
-    }
-    let (mut members, mut consumers) = (BTreeMap::new(), 0);
-    for (id, object) in member_objects(lake, name).await? {
-        if let Some((record, _)) = object.read().await? {
-            consumers += usize::from(record.holder.is_some());
-            members.insert(id, record.state);
-        }
-    }
-    state.update_from(&members);
-    Ok(Some(consumers))
-}
-
-/// The ids and objects of all members.
-pub(super) async fn member_objects(
-    lake: &Lake,
-    name: &SubscriptionName,
-) -> Result<Vec<(Uuid, LeaseObject<State>)>, LeaseError> {
-    let directory = name.object_key(lake, MEMBERS);
-    let listed: Result<Vec<_>, _> = lake.store().objects().list(Some(&directory)).try_collect().await;
-    let listed = listed.map_err(|error| LeaseError::Store {
-        key: directory.clone(),
-        detail: format!("LIST failed: {error}"),
-    })?;
-    let of_member = |object: object_store::ObjectMeta| {
-        let name = object.location.filename().unwrap_or_default();
-        let id = member_of(&format!("{MEMBERS}/{name}"))?;
-        Some((id, LeaseObject::new(lake.store(), object.location)))
-    };
-    Ok(listed.into_iter().filter_map(of_member).collect())
 }
 
 /// Assigns every slot to a living member, and moves as few as possible to give all their shares.

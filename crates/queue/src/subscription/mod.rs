@@ -18,7 +18,9 @@ mod binding;
 mod consumer;
 mod cursor;
 mod dead_letters;
+mod directory;
 mod handle;
+mod manage;
 mod members;
 mod messages;
 mod receivers;
@@ -40,13 +42,13 @@ use crate::lease::LeaseError;
 use crate::log::entry::EndOfStream;
 use crate::log::subscription_keys::SubscriptionName;
 pub use consumer::Subscription;
+pub use directory::list_subscriptions;
+pub(super) use directory::slowest_subscription;
 pub use handle::{Activity, SubscriptionHandle, WaitReason};
+pub use manage::{delete_subscription, seek_subscription};
 pub use messages::Messages;
 pub use receivers::{Dispatcher, Receiver};
-pub(super) use stats::slowest_subscription;
-pub use stats::{
-    SubscriptionStats, delete_subscription, list_subscriptions, seek_subscription, subscription_stats,
-};
+pub use stats::{SubscriptionStats, subscription_stats};
 
 /// Who gets the messages of a subscription.
 #[derive(

@@ -1,35 +1,29 @@
-//! Statistics of subscriptions, and commands for those that have no consumer.
+//! Statistics of subscriptions.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::BTreeMap;
 use std::ops::Range;
-use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
-use object_store::ObjectStore;
 use serde::Serialize;
 use tokio::sync::OnceCell;
-use tokio::time::sleep;
-use uuid::Uuid;
 
-use super::binding::{expel_members, is_stale, open_if_there};
+use super::binding::{is_stale, open_if_there};
 use super::cursor::Cursor;
-use super::members::{member_objects, take_from_members};
+use super::directory::read;
 use super::slots::{Slot, slots_by_key};
 use super::state::State;
-use super::{SubscriptionError, SubscriptionOptions, SubscriptionType};
+use super::{SubscriptionError, SubscriptionType};
 use crate::blocking::off_the_runtime;
-use crate::consume::consumer::{Consumer, ConsumerOptions, Start};
 use crate::consume::position::Position;
 use crate::consume::received::ReceivedBatch;
 use crate::data::columns::Layout;
 use crate::data::parquet_file;
 use crate::error::QueueError;
-use crate::lease::{LeaseError, LeaseObject, Watch};
 use crate::log::entry::{Add, Entry};
 use crate::log::lake::Lake;
-use crate::log::subscription_keys::{CURSOR, DIRECTORY, SubscriptionName, is_of_subscription};
+use crate::log::subscription_keys::SubscriptionName;
 use crate::table::live_files::live_files;
-use crate::table::open::{Opened, open};
+use crate::table::open::open;
 use crate::table::schema::layout;
 
 /// The state of a subscription.
@@ -57,79 +51,6 @@ pub struct SubscriptionStats {
     pub consumers: usize,
 }
 
-/// Lists the subscriptions of a table.
-///
-/// # Errors
-/// When there is neither a subscription nor a table, or the store fails.
-pub async fn list_subscriptions(lake: &Lake) -> Result<Vec<SubscriptionName>, SubscriptionError> {
-    let directory = lake.prefix().join(&format!("_s3mq/{DIRECTORY}"));
-    let listed: Result<Vec<_>, _> = lake.store().objects().list(Some(&directory)).try_collect().await;
-    let listed = listed
-        .map_err(|error| lake.failed(format!("LIST of the subscriptions of {}", lake.describe()), &error))?;
-    let names = listed.iter().filter_map(|object| {
-        let key = lake.relative(&object.location);
-        let name = key.strip_prefix("_s3mq/").filter(|name| is_of_subscription(name))?;
-        name.split('/').nth(1)?.parse().ok()
-    });
-    let (listed, mut names): (BTreeSet<SubscriptionName>, _) = (names.collect(), Vec::new());
-    for name in listed {
-        let cursor = LeaseObject::<State>::new(lake.store(), name.object_key(lake, CURSOR)).read().await;
-        if matches!(cursor, Err(LeaseError::Foreign(_)))
-            || cursor?.is_some_and(|(cursor, _)| !cursor.state.is_deleted)
-        {
-            names.push(name);
-        }
-    }
-    if names.is_empty() && lake.list_versions(None, 1).await?.is_empty() {
-        return Err(lake.cannot("open", "it doesn't exist".to_owned()).into());
-    }
-    Ok(names)
-}
-
-/// The subscription that is furthest behind, with the version of its mark-delete position; `None` if there is no
-/// subscription.
-pub(crate) async fn slowest_subscription(
-    lake: &Lake,
-    table: &Opened,
-) -> Result<Option<(u64, SubscriptionName)>, QueueError> {
-    let failed = |error: SubscriptionError| match error {
-        SubscriptionError::Queue(error) => error,
-        error => lake.cannot("maintain", error.to_string()),
-    };
-    let mut marks = Vec::new();
-    for name in list_subscriptions(lake).await.map_err(failed)? {
-        match read_with_holders(lake, &name).await {
-            // A consumer failed when it created the subscription.
-            Ok((state, None, _)) if state.slots.is_empty() => {}
-            Ok((state, ..)) if is_stale(lake, &name, &state, Some(table)).await? => marks.push((0, name)),
-            // One that is being created may begin at version 0.
-            Ok((state, ..)) => marks.push((state.mark_delete().version, name)),
-            // Deleted since it was listed.
-            Err(SubscriptionError::Missing { .. }) => {}
-            Err(error) => return Err(failed(error)),
-        }
-    }
-    Ok(marks.into_iter().min())
-}
-
-/// The state of a subscription, from all of its objects.
-pub(super) async fn read(lake: &Lake, name: &SubscriptionName) -> Result<State, SubscriptionError> {
-    Ok(read_with_holders(lake, name).await?.0)
-}
-
-async fn read_with_holders(
-    lake: &Lake,
-    name: &SubscriptionName,
-) -> Result<(State, Option<String>, usize), SubscriptionError> {
-    let cursor = LeaseObject::<State>::new(lake.store(), name.object_key(lake, CURSOR)).read().await?;
-    let Some((cursor, _)) = cursor.filter(|(cursor, _)| !cursor.state.is_deleted) else {
-        return Err(SubscriptionError::Missing { name: name.clone(), place: lake.describe() });
-    };
-    let (mut state, holder) = (cursor.state, cursor.holder);
-    let consumers = take_from_members(lake, name, &mut state).await?.unwrap_or(usize::from(holder.is_some()));
-    Ok((state, holder, consumers))
-}
-
 /// The state of a subscription. Reads the log from its mark-delete position on, and data files only if the log doesn't say
 /// how many messages they have.
 ///
@@ -139,7 +60,7 @@ pub async fn subscription_stats(
     lake: &Lake,
     name: &SubscriptionName,
 ) -> Result<SubscriptionStats, SubscriptionError> {
-    let (mut state, held_by, consumers) = read_with_holders(lake, name).await?;
+    let (mut state, held_by, consumers) = read(lake, name).await?;
     let is_known = state.table.is_some() && state.table.as_deref() == lake.table_id();
     if !is_known && is_stale(lake, name, &state, open_if_there(lake).await?.as_ref()).await? {
         state = State::beginning_at(state.subscription_type, Position::default());
@@ -248,90 +169,5 @@ impl Counting<'_> {
         let slots = slots_by_key(batch.part(0..batch.len()));
         let counts = messages.zip(slots).map(|(number, slot)| count(slot, number..number + 1));
         Ok(counts.fold((0, 0), |all, one| (all.0 + one.0, all.1 + one.1)))
-    }
-}
-
-/// Moves the cursor of a subscription that has no consumer.
-///
-/// # Errors
-/// When there is no such subscription, it has a consumer, or the store fails.
-pub async fn seek_subscription(
-    lake: &Lake,
-    name: &SubscriptionName,
-    start: Start,
-) -> Result<Position, SubscriptionError> {
-    let lake = &lake.bound();
-    // Opening the table at a version that doesn't exist yet would wait for it.
-    let (wanted, start) = match start {
-        Start::Version(version) => (Some(version), Start::Latest),
-        start => (None, start),
-    };
-    let opened = Consumer::open(lake, ConsumerOptions { start, ..ConsumerOptions::default() }).await?;
-    let next = opened.latest().map_or(0, |latest| latest + 1);
-    let first = wanted.map_or(opened.first_position(), Position::of_version);
-    let version = first.version;
-    if version > next {
-        let problem = format!("version {version} isn't there yet, the next one will be {next}");
-        return Err(lake.cannot("seek in", problem).into());
-    }
-    let oldest = lake.list_versions(None, 1).await?.first().copied().unwrap_or(0);
-    if version < oldest {
-        let problem = format!("version {version} is gone, the oldest that is left is {oldest}");
-        return Err(lake.cannot("seek in", problem).into());
-    }
-    let before = read(lake, name).await?;
-    let generation = before.slots.values().map(|slot| slot.generation).max().unwrap_or(0) + 1;
-    let mut state = State::beginning_at(before.subscription_type, first).in_table(lake);
-    state.slots.values_mut().for_each(|slot| slot.generation = generation);
-    replace(lake, name, state).await?;
-    Ok(first)
-}
-
-/// How often it is checked whether members renew their leases.
-const MEMBERS_POLL: Duration = Duration::from_millis(100);
-
-/// Deletes a subscription that has no consumer.
-///
-/// # Errors
-/// When there is no such subscription, it has a consumer, or the store fails.
-pub async fn delete_subscription(lake: &Lake, name: &SubscriptionName) -> Result<(), SubscriptionError> {
-    let before = read(lake, name).await?;
-    replace(lake, name, State::deleted(before.subscription_type)).await
-}
-
-/// Replaces the state of a subscription that has no consumer. Frozen consumers can't write theirs afterwards.
-async fn replace(lake: &Lake, name: &SubscriptionName, state: State) -> Result<(), SubscriptionError> {
-    let object = LeaseObject::<State>::new(lake.store(), name.object_key(lake, CURSOR));
-    let holder = format!("process {}", std::process::id());
-    let lease = SubscriptionOptions::default().lease;
-    refuse_members(lake, name).await?;
-    let taken = object.take(&mut Watch::default(), &holder, lease, |_| Ok(state.clone())).await;
-    match taken {
-        Err(LeaseError::Held { holder, .. }) => Err(SubscriptionError::Held { name: name.clone(), holder }),
-        taken => {
-            let lease = taken?.keep(lease, move || state.clone());
-            expel_members(lake, name).await?;
-            Ok(lease.end().await?)
-        }
-    }
-}
-
-/// Fails if a member renews its lease. Members go on when the coordinator is killed.
-async fn refuse_members(lake: &Lake, name: &SubscriptionName) -> Result<(), SubscriptionError> {
-    let mut watches: HashMap<Uuid, Watch> = HashMap::new();
-    loop {
-        let mut are_gone = true;
-        for (id, member) in member_objects(lake, name).await? {
-            let Some((record, version)) = member.read().await? else { continue };
-            let Some(holder) = record.holder.clone() else { continue };
-            match watches.entry(id).or_default().time_left(&member, &record, &version).await? {
-                None => return Err(SubscriptionError::Held { name: name.clone(), holder }),
-                Some(left) => are_gone &= left.is_zero(),
-            }
-        }
-        if are_gone {
-            return Ok(());
-        }
-        sleep(MEMBERS_POLL).await;
     }
 }

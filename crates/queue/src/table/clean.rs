@@ -37,7 +37,9 @@ pub async fn delete_tables(tables: &[Lake]) -> Result<(), QueueError> {
         tokio::time::sleep(TIP_MAY_BE_STALE * 5 / 4).await;
         for lake in std::mem::take(&mut in_use) {
             let is_made_anew = lake.read_entry(0).await?.is_some();
-            match !is_made_anew && delete_where(lake, |_| true).await? > 0 {
+            // Twice, since a listing may lack what is being written.
+            let is_in_use = async || delete_where(lake, |_| true).await.map(|deleted| deleted > 0);
+            match !is_made_anew && (is_in_use().await? || is_in_use().await?) {
                 true => in_use.push(lake),
                 false => delete_marker(lake).await?,
             }

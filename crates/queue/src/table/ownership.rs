@@ -170,10 +170,22 @@ pub async fn lock_out_benches(lake: &Lake, whole: bool, holder: &str) -> Result<
             locks.insert(above);
         }
     }
-    let listing = lake.store().objects().list(Some(lake.prefix().path()));
-    let below = listing.try_filter(|object| future::ready(object.location.filename() == Some(BENCH_LOCK)));
-    let below = below.map_ok(|object| object.location).try_collect::<Vec<_>>().await;
-    locks.extend(below.map_err(|error| lake.failed(format!("LIST of {}", lake.describe()), &error))?);
+    // A listing may lack a lock, which is overwritten all the time. So it is also looked for above each table.
+    let mut unlisted = BTreeSet::new();
+    let mut listing = lake.store().objects().list(Some(lake.prefix().path()));
+    let failed = |error| lake.failed(format!("LIST of {}", lake.describe()), &error);
+    while let Some(ObjectMeta { location: key, .. }) = listing.try_next().await.map_err(failed)? {
+        if key.filename() == Some(BENCH_LOCK) {
+            locks.insert(key);
+        } else if let Form::Ours(table) = form_of(&lake.relative(&key)) {
+            unlisted.extend(table.match_indices('/').map(|(end, _)| table[..end].to_owned()));
+        }
+    }
+    for lock in unlisted.iter().map(|above| lake.prefix().join(&format!("{above}/{BENCH_LOCK}"))) {
+        if !locks.contains(&lock) && is_visible(lake, &lock).await? {
+            locks.insert(lock);
+        }
+    }
     let mut leases = Vec::new();
     for lock in locks {
         // No bench can work on a store that is too full for a lock.
@@ -184,11 +196,16 @@ pub async fn lock_out_benches(lake: &Lake, whole: bool, holder: &str) -> Result<
 
 /// Whether an object exists and may be read. Credentials for one prefix can't see the locks above it.
 async fn is_visible(lake: &Lake, key: &Path) -> Result<bool, QueueError> {
-    match lake.store().objects().get(key).await {
-        Ok(_) => Ok(true),
-        Err(object_store::Error::NotFound { .. } | object_store::Error::PermissionDenied { .. }) => Ok(false),
-        Err(error) => Err(lake.failed(format!("GET of {key}"), &error)),
+    // One 404 proves nothing.
+    for _ in 0..2 {
+        match lake.store().objects().get(key).await {
+            Ok(_) => return Ok(true),
+            Err(object_store::Error::NotFound { .. }) => {}
+            Err(object_store::Error::PermissionDenied { .. }) => break,
+            Err(error) => return Err(lake.failed(format!("GET of {key}"), &error)),
+        }
     }
+    Ok(false)
 }
 
 /// Whether s3mq has anything in the directory of `lake`, and the other objects there. Fails with [`QueueError::Foreign`]

@@ -1,0 +1,176 @@
+//! Finds the subscriptions of a table and their members. Their objects are overwritten all the time, and a MinIO cluster
+//! leaves such keys out of some listings. So a listing only adds to what is known: members are named in the assignment, and
+//! each subscription has a registration, an object that is written once.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures::TryStreamExt;
+use object_store::ObjectStore;
+use object_store::path::Path;
+use uuid::Uuid;
+
+use super::SubscriptionError;
+use super::binding::is_stale;
+use super::state::State;
+use crate::consume::position::Position;
+use crate::error::QueueError;
+use crate::lease::{LeaseError, LeaseObject};
+use crate::log::entries::oldest_version;
+use crate::log::lake::Lake;
+use crate::log::subscription_keys::{
+    CURSOR, DIRECTORY, MEMBERS, SubscriptionName, is_of_subscription, member_of,
+};
+use crate::table::open::Opened;
+
+/// A registration has the form of a member that has left, so that earlier releases know it as ours and pass over it.
+const REGISTRATION: Uuid = Uuid::nil();
+
+/// Consumers of earlier releases don't register. Before retention relies on it that there is no other subscription, so many
+/// further listings must show none, at a distance that doesn't fall in step with renewals.
+const AGREEING_LISTINGS: u32 = 4;
+const BETWEEN_LISTINGS: Duration = Duration::from_millis(130);
+
+pub(super) fn cursor_object(lake: &Lake, name: &SubscriptionName) -> LeaseObject<State> {
+    LeaseObject::new(lake.store(), name.object_key(lake, CURSOR))
+}
+
+pub(super) fn member_object(lake: &Lake, name: &SubscriptionName, id: Uuid) -> LeaseObject<State> {
+    LeaseObject::new(lake.store(), name.member_key(lake, id))
+}
+
+/// Writes the registration of a subscription, unless it has one.
+pub(super) async fn register(lake: &Lake, name: &SubscriptionName) -> Result<(), LeaseError> {
+    member_object(lake, name, REGISTRATION).read_or_fence(State::default()).await.map(drop)
+}
+
+async fn keys(lake: &Lake, directory: &Path) -> object_store::Result<Vec<Path>> {
+    lake.store().objects().list(Some(directory)).map_ok(|object| object.location).try_collect().await
+}
+
+/// The names that one listing shows, each with whether it is registered.
+async fn listed_names(lake: &Lake) -> Result<BTreeMap<SubscriptionName, bool>, QueueError> {
+    let keys = keys(lake, &lake.prefix().join(&format!("_s3mq/{DIRECTORY}"))).await;
+    let keys = keys
+        .map_err(|error| lake.failed(format!("LIST of the subscriptions of {}", lake.describe()), &error))?;
+    let named = |key: &Path| {
+        let relative = lake.relative(key);
+        let name = relative.strip_prefix("_s3mq/").filter(|name| is_of_subscription(name))?;
+        let name: SubscriptionName = name.split('/').nth(1)?.parse().ok()?;
+        Some((*key == name.member_key(lake, REGISTRATION), name))
+    };
+    let mut names = BTreeMap::new();
+    for (is_registration, name) in keys.iter().filter_map(named) {
+        *names.entry(name).or_default() |= is_registration;
+    }
+    Ok(names)
+}
+
+/// Lists the subscriptions of a table.
+///
+/// # Errors
+/// When there is neither a subscription nor a table, or the store fails.
+pub async fn list_subscriptions(lake: &Lake) -> Result<Vec<SubscriptionName>, SubscriptionError> {
+    let mut names = Vec::new();
+    for name in listed_names(lake).await?.into_keys() {
+        let cursor = cursor_object(lake, &name).read().await;
+        if matches!(cursor, Err(LeaseError::Foreign(_)))
+            || cursor?.is_some_and(|(cursor, _)| !cursor.state.is_deleted)
+        {
+            names.push(name);
+        }
+    }
+    if names.is_empty() && oldest_version(lake).await?.is_none() {
+        return Err(lake.cannot("open", "it doesn't exist".to_owned()).into());
+    }
+    Ok(names)
+}
+
+/// The subscription that is furthest behind, with its mark-delete position; `None` if there is no subscription. Messages
+/// are deleted by this answer.
+pub(crate) async fn slowest_subscription(
+    lake: &Lake,
+    table: &Opened,
+) -> Result<Option<(Position, SubscriptionName)>, QueueError> {
+    let (mut names, mut agreeing) = (listed_names(lake).await?, 0);
+    while agreeing < AGREEING_LISTINGS {
+        tokio::time::sleep(BETWEEN_LISTINGS).await;
+        let known = names.len();
+        for (name, is_registered) in listed_names(lake).await? {
+            *names.entry(name).or_default() |= is_registered;
+        }
+        agreeing = if names.len() == known { agreeing + 1 } else { 0 };
+    }
+    let failed = |error: LeaseError| lake.cannot("maintain", error.to_string());
+    let mut marks = Vec::new();
+    for (name, is_registered) in names {
+        let object = cursor_object(lake, &name);
+        let cursor = object.read_or_fence(State::deleted(Default::default()));
+        let Some(cursor) = lake.store().unless_full(cursor).await else {
+            return Ok(Some((Position::default(), name)));
+        };
+        let (mut cursor, _) = cursor.map_err(failed)?;
+        // Deleted, or a consumer failed when it created the subscription.
+        if cursor.state.is_deleted || (cursor.holder.is_none() && cursor.state.slots.is_empty()) {
+            continue;
+        }
+        if !is_registered {
+            lake.store().unless_full(register(lake, &name)).await.transpose().map_err(failed)?;
+        }
+        take_from_members(lake, &name, &mut cursor.state).await.map_err(failed)?;
+        // One that is being created, or will begin anew, may begin at version 0.
+        let is_stale = is_stale(lake, &name, &cursor.state, Some(table)).await?;
+        marks.push((if is_stale { Position::default() } else { cursor.state.mark_delete() }, name));
+    }
+    // A snapshot has the rows of all earlier versions.
+    Ok(marks.into_iter().min_by_key(|(mark, _)| (!mark.is_in_snapshot(), *mark)))
+}
+
+/// The state of a subscription from all of its objects, who holds its cursor, and how many consumers it has.
+pub(super) async fn read(
+    lake: &Lake,
+    name: &SubscriptionName,
+) -> Result<(State, Option<String>, usize), SubscriptionError> {
+    let cursor = cursor_object(lake, name).read().await?;
+    let Some((cursor, _)) = cursor.filter(|(cursor, _)| !cursor.state.is_deleted) else {
+        return Err(SubscriptionError::Missing { name: name.clone(), place: lake.describe() });
+    };
+    let (mut state, holder) = (cursor.state, cursor.holder);
+    let consumers = take_from_members(lake, name, &mut state).await?.unwrap_or(usize::from(holder.is_some()));
+    Ok((state, holder, consumers))
+}
+
+/// Updates `state` with the cursors that its members have saved. Returns how many of them hold their lease; `None` for a
+/// type without members.
+pub(super) async fn take_from_members(
+    lake: &Lake,
+    name: &SubscriptionName,
+    state: &mut State,
+) -> Result<Option<usize>, LeaseError> {
+    if !state.subscription_type.has_members() {
+        return Ok(None);
+    }
+    let (mut members, mut consumers) = (BTreeMap::new(), 0);
+    for id in member_ids(lake, name, state).await? {
+        if let Some((record, _)) = member_object(lake, name, id).read().await? {
+            consumers += usize::from(record.holder.is_some());
+            members.insert(id, record.state);
+        }
+    }
+    state.update_from(&members);
+    Ok(Some(consumers))
+}
+
+/// The members that the store lists, and those that the assignment names.
+pub(super) async fn member_ids(
+    lake: &Lake,
+    name: &SubscriptionName,
+    assignment: &State,
+) -> Result<BTreeSet<Uuid>, LeaseError> {
+    let key = name.object_key(lake, MEMBERS);
+    let keys = keys(lake, &key).await;
+    let keys = keys.map_err(|error| LeaseError::Store { key, detail: format!("LIST failed: {error}") })?;
+    let listed = keys.iter().filter_map(|key| member_of(&format!("{MEMBERS}/{}", key.filename()?)));
+    let named = assignment.slots.values().flat_map(|slot| [slot.owner, slot.next_owner]).flatten();
+    Ok(listed.chain(named).filter(|id| *id != REGISTRATION).collect())
+}

@@ -1,0 +1,121 @@
+//! Moves and deletes subscriptions that have no consumer.
+
+use std::collections::{BTreeSet, HashMap};
+use std::time::Duration;
+
+use tokio::time::sleep;
+use uuid::Uuid;
+
+use super::directory::{cursor_object, member_ids, member_object, read};
+use super::state::State;
+use super::{SubscriptionError, SubscriptionOptions};
+use crate::consume::consumer::{Consumer, ConsumerOptions, Start};
+use crate::consume::position::Position;
+use crate::lease::{LeaseError, Watch};
+use crate::log::entries::oldest_version;
+use crate::log::lake::Lake;
+use crate::log::subscription_keys::SubscriptionName;
+
+/// How often it is checked whether members renew their leases.
+const MEMBERS_POLL: Duration = Duration::from_millis(100);
+
+/// Moves the cursor of a subscription that has no consumer.
+///
+/// # Errors
+/// When there is no such subscription, it has a consumer, or the store fails.
+pub async fn seek_subscription(
+    lake: &Lake,
+    name: &SubscriptionName,
+    start: Start,
+) -> Result<Position, SubscriptionError> {
+    let lake = &lake.bound();
+    // Opening the table at a version that doesn't exist yet would wait for it.
+    let (wanted, start) = match start {
+        Start::Version(version) => (Some(version), Start::Latest),
+        start => (None, start),
+    };
+    let opened = Consumer::open(lake, ConsumerOptions { start, ..ConsumerOptions::default() }).await?;
+    let next = opened.latest().map_or(0, |latest| latest + 1);
+    let first = wanted.map_or(opened.first_position(), Position::of_version);
+    drop(opened);
+    let version = first.version;
+    if version > next {
+        let problem = format!("version {version} isn't there yet, the next one will be {next}");
+        return Err(lake.cannot("seek in", problem).into());
+    }
+    let oldest = oldest_version(lake).await?.unwrap_or(0);
+    if version < oldest {
+        let problem = format!("version {version} is gone, the oldest that is left is {oldest}");
+        return Err(lake.cannot("seek in", problem).into());
+    }
+    let (before, ..) = read(lake, name).await?;
+    let generation = before.slots.values().map(|slot| slot.generation).max().unwrap_or(0) + 1;
+    let mut state = State::beginning_at(before.subscription_type, first).in_table(lake);
+    state.slots.values_mut().for_each(|slot| slot.generation = generation);
+    replace(lake, name, &before, state).await?;
+    Ok(first)
+}
+
+/// Deletes a subscription that has no consumer.
+///
+/// # Errors
+/// When there is no such subscription, it has a consumer, or the store fails.
+pub async fn delete_subscription(lake: &Lake, name: &SubscriptionName) -> Result<(), SubscriptionError> {
+    let (before, ..) = read(lake, name).await?;
+    replace(lake, name, &before, State::deleted(before.subscription_type)).await
+}
+
+/// Replaces the state of a subscription that has no consumer. Frozen consumers can't write theirs afterwards.
+async fn replace(
+    lake: &Lake,
+    name: &SubscriptionName,
+    before: &State,
+    state: State,
+) -> Result<(), SubscriptionError> {
+    let holder = format!("process {}", std::process::id());
+    let lease = SubscriptionOptions::default().lease;
+    let mut members = refuse_members(lake, name, before).await?;
+    let object = cursor_object(lake, name);
+    let taken = match object.take(&mut Watch::default(), &holder, lease, |_| Ok(state.clone())).await {
+        Err(LeaseError::Held { holder, .. }) => {
+            return Err(SubscriptionError::Held { name: name.clone(), holder });
+        }
+        taken => taken?,
+    };
+    let lease = taken.keep(lease, move || state.clone());
+    members.extend(member_ids(lake, name, before).await?);
+    // The next coordinator deletes their objects.
+    for member in members.into_iter().map(|id| member_object(lake, name, id)) {
+        while let Some((record, version)) = member.read().await?
+            && record.holder.is_some()
+            && !member.expel(record, version).await?
+        {}
+    }
+    Ok(lease.end().await?)
+}
+
+/// Fails if a member renews its lease: members go on when the coordinator is killed. Returns all that were found.
+async fn refuse_members(
+    lake: &Lake,
+    name: &SubscriptionName,
+    assignment: &State,
+) -> Result<BTreeSet<Uuid>, SubscriptionError> {
+    let (mut members, mut watches) = (BTreeSet::new(), HashMap::<Uuid, Watch>::new());
+    loop {
+        let mut are_gone = true;
+        members.extend(member_ids(lake, name, assignment).await?);
+        for &id in &members {
+            let member = member_object(lake, name, id);
+            let Some((record, version)) = member.read().await? else { continue };
+            let Some(holder) = record.holder.clone() else { continue };
+            match watches.entry(id).or_default().time_left(&member, &record, &version).await? {
+                None => return Err(SubscriptionError::Held { name: name.clone(), holder }),
+                Some(left) => are_gone &= left.is_zero(),
+            }
+        }
+        if are_gone {
+            return Ok(members);
+        }
+        sleep(MEMBERS_POLL).await;
+    }
+}
