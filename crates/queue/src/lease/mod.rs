@@ -33,6 +33,9 @@ const LOOKS: u32 = 30;
 /// PUTs until it is clear that the store ignores conditions, or refuses all of them.
 const MAX_TRIES: u32 = 5;
 
+/// Long enough for a retry that is in its longest pause, and the writes after it.
+const LAST_TRY: Duration = Duration::from_secs(2);
+
 const DELETER: &str = "a process that deleted it";
 
 /// Why a lease can't be taken, or was lost.
@@ -339,7 +342,8 @@ impl<T: LeaseState> Taken<T> {
     /// Renews it from now on. The object gets what `state` returns, every `every` if that has changed.
     pub(super) fn keep(self, every: Duration, state: impl Fn() -> T + Send + 'static) -> Lease {
         let ends_ns = AtomicU64::new(self.sent_ns + self.record.duration().as_nanos() as u64);
-        let held = Arc::new(LeaseStatus { ends_ns, over: Sender::default(), writes: AtomicU64::new(1) });
+        let (over, failure) = Default::default();
+        let held = Arc::new(LeaseStatus { ends_ns, over, failure, writes: AtomicU64::new(1) });
         let (generation, key) = (self.record.generation, self.object.key.clone());
         let (requests, requested) = mpsc::unbounded_channel();
         tokio::spawn(self.renew(every, state, held.clone(), requested));
@@ -415,6 +419,7 @@ impl<T: LeaseState> Taken<T> {
                     Err(error)
                 }
             };
+            held.failure.send_replace(written.clone().err());
             for answer in answers {
                 // The caller may have stopped waiting.
                 let _ = answer.send(written.clone());
@@ -449,6 +454,8 @@ struct LeaseStatus {
     ends_ns: AtomicU64,
     /// Why it ended.
     over: Sender<Option<LeaseError>>,
+    /// Why the last write failed, after all its retries.
+    failure: Sender<Option<LeaseError>>,
     /// How often the object was written.
     writes: AtomicU64,
 }
@@ -484,6 +491,33 @@ impl Lease {
     /// Why it has ended; `None` if it hasn't.
     pub(super) fn is_over(&self) -> Option<LeaseError> {
         self.held.over.borrow().clone()
+    }
+
+    /// Why the last write failed, after all its retries; `None` if it didn't.
+    pub(super) fn failure(&self) -> Option<LeaseError> {
+        self.held.failure.borrow().clone()
+    }
+
+    /// Runs the last writes of a holder. If renewals have failed already, the store has had its time, and these get
+    /// [`LAST_TRY`] more.
+    pub(super) async fn last_writes<E: From<LeaseError>>(
+        &self,
+        writes: impl Future<Output = Result<(), E>>,
+    ) -> Result<(), E> {
+        let given_up = async {
+            loop {
+                let _ = self.held.failure.subscribe().wait_for(Option::is_some).await;
+                sleep(LAST_TRY).await;
+                if let Some(failure) = self.failure() {
+                    return failure;
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            written = writes => written,
+            failure = given_up => Err(failure.into()),
+        }
     }
 
     /// How often the object was written.

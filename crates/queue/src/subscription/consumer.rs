@@ -504,20 +504,30 @@ impl Subscription {
         Ok(())
     }
 
-    /// Saves all acknowledgements and gives the subscription back. Other consumers get what isn't acknowledged.
+    /// Saves all acknowledgements, whatever has failed before, and gives the subscription back. Other consumers get what
+    /// isn't acknowledged.
     ///
     /// # Errors
-    /// As [`SubscriptionHandle::flush`].
+    /// As [`SubscriptionHandle::flush`], and if dead letters can't be added.
     pub async fn close(mut self) -> Result<(), SubscriptionError> {
-        if !self.dead.is_empty() && self.shared.lease.is_over().is_none() {
-            // The next consumer can't tell whether they were added, unless this one fails here and lets its lease run out.
-            self.add_dead_letters().await?;
-        }
-        if let Some(membership) = self.membership.take() {
-            membership.end().await;
-        }
-        self.shared.slots.lock().close();
-        Ok(self.shared.lease.end().await?)
+        let shared = self.shared.clone();
+        let writes = async {
+            if !self.dead.is_empty() && shared.lease.is_over().is_none() {
+                // First, since the table of dead letters may be what fails or hangs.
+                shared.flush().await?;
+                // The first error may be that of a call that was cancelled long ago.
+                if self.add_dead_letters().await.is_err() {
+                    // The lease runs out, so that the next consumer looks whether they were added.
+                    self.add_dead_letters().await?;
+                }
+            }
+            if let Some(membership) = self.membership.take() {
+                membership.end().await;
+            }
+            shared.slots.lock().close();
+            Ok(shared.lease.end().await?)
+        };
+        shared.lease.last_writes(writes).await
     }
 
     /// Like [`Subscription::close`], for a consumer that has seen all streams end: the next one counts ends from 0.

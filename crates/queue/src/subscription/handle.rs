@@ -225,10 +225,10 @@ impl SubscriptionHandle {
         Ok(next)
     }
 
-    /// Waits while the lease has run out and may still be renewed.
+    /// Waits while the lease has run out and may still be renewed: until the store's timeouts end a renewal.
     pub(super) async fn wait_for_lease(&self) -> Result<(), SubscriptionError> {
         while !self.lease.is_held() {
-            if let Some(over) = self.lease.is_over() {
+            if let Some(over) = self.lease.is_over().or_else(|| self.lease.failure()) {
                 return Err(over.into());
             }
             let since = Instant::now();

@@ -81,10 +81,15 @@ impl Subscription {
         // Small enough to spread also a few messages over all.
         let most = if queues.len() == 1 { queue_size } else { queue_size.div_ceil(10) };
         loop {
-            tokio::select! {
+            let dispatched = tokio::select! {
                 biased;
                 _ = &mut stopped => return Ok(self),
-                dispatched = self.dispatch_next(&queues, most) => dispatched?,
+                dispatched = self.dispatch_next(&queues, most) => dispatched,
+            };
+            if let Err(error) = dispatched {
+                // Nobody gets the subscription back to close it. The first error says what is wrong.
+                let _ = self.shared.lease.last_writes(self.shared.flush()).await;
+                return Err(error);
             }
         }
     }
