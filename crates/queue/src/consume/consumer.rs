@@ -22,6 +22,7 @@ use super::received::Received;
 use super::tail::Tail;
 use crate::data::columns::Layout;
 use crate::error::QueueError;
+use crate::log::cleaned::held_no_message;
 use crate::log::entry::{Add, EndOfStream, Entry, Metadata};
 use crate::log::lake::Lake;
 use crate::table::access::Access;
@@ -184,7 +185,11 @@ impl Consumer {
             (Start::Earliest, _) => oldest,
             (Start::Latest, latest) => latest.map_or(0, |latest| latest + 1),
             (Start::Version(version), _) if version < oldest => {
-                return Err(QueueError::CleanedAway { gone: version..=oldest - 1, oldest });
+                let gone = version..=oldest - 1;
+                if !held_no_message(lake, &gone).await? {
+                    return Err(QueueError::CleanedAway { gone, oldest });
+                }
+                oldest
             }
             (Start::Version(version), latest) => {
                 if let Some(latest) = latest.filter(|latest| version > latest + 1) {

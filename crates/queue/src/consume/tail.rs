@@ -16,6 +16,7 @@ use super::consumer::ConsumerOptions;
 use super::discovery::{Asked, Prefetched, Schedule};
 use crate::error::QueueError;
 use crate::log::backlog::{Backlog, MIN_BACKLOG};
+use crate::log::cleaned::held_no_message;
 use crate::log::entry::Entry;
 use crate::log::lake::Lake;
 use crate::table::access::{Access, deletion_vectors, is_created_by_s3mq};
@@ -73,7 +74,7 @@ const PROBES_AT_ONCE: usize = 4;
 enum Beyond {
     Nothing,
     Awaited(Bytes),
-    /// The awaited version is listed, but the store doesn't return it yet.
+    /// The next version has to be requested again: the store doesn't return it yet, or it is a later one now.
     Late,
 }
 
@@ -299,7 +300,12 @@ impl Tail {
         }
         match listed.first() {
             Some(&oldest) if oldest > awaited => {
-                Err(QueueError::CleanedAway { gone: awaited..=later - 1, oldest: later })
+                let gone = awaited..=later - 1;
+                if !held_no_message(&self.lake, &gone).await? {
+                    return Err(QueueError::CleanedAway { gone, oldest: later });
+                }
+                self.next = later;
+                Ok(Beyond::Late)
             }
             _ => Err(QueueError::Gap { missing: awaited..=later - 1, next: later }),
         }

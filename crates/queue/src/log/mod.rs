@@ -2,6 +2,7 @@
 
 pub(crate) mod announcement;
 pub(crate) mod backlog;
+pub(crate) mod cleaned;
 pub(crate) mod data_files;
 pub(crate) mod entries;
 pub(crate) mod entry;

@@ -8,7 +8,7 @@ use futures::{StreamExt, stream};
 use object_store::path::Path;
 
 use crate::error::QueueError;
-use crate::log::entries::oldest_version;
+use crate::log::cleaned::note_before;
 use crate::log::lake::{Lake, checkpoint_name, version_of_entry, version_of_log_file};
 use crate::table::ownership::delete;
 
@@ -22,7 +22,7 @@ pub(super) async fn clean(lake: &Lake, before_ms: i64) -> Result<(u64, Option<i6
 }
 
 async fn clean_once(lake: &Lake, before_ms: i64) -> Result<(u64, Option<i64>), QueueError> {
-    let Some(oldest) = oldest_version(lake).await? else { return Ok((0, None)) };
+    let Some(mut oldest) = lake.oldest_version().await? else { return Ok((0, None)) };
     let log = lake.prefix().child("_delta_log");
     let mut listing = lake.store().objects().list(Some(log.path()));
     // Files that were found and not deleted, with the version at the start of their names.
@@ -50,11 +50,13 @@ async fn clean_once(lake: &Lake, before_ms: i64) -> Result<(u64, Option<i64>), Q
             next = version + 1;
             // A checkpoint is listed before the entry of its version.
             if checkpoint == Some(version) {
+                // A full store is cleaned all the same.
+                lake.store().unless_full(note_before(lake, oldest, version)).await.transpose()?;
                 let kept = found.split_off(&(version, Path::default()));
                 let old = std::mem::replace(&mut found, kept);
                 deleted += old.len() as u64;
                 delete(lake, stream::iter(old).map(|(_, path)| Ok(path)).boxed()).await?;
-                oldest_ms = Some(written_ms);
+                (oldest, oldest_ms) = (version, Some(written_ms));
             }
         }
         found.insert((version, object.location));

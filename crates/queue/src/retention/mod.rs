@@ -155,7 +155,7 @@ async fn expires_ms(
 }
 
 /// Cleans the log and deletes unused data files, given those that the table had at `known_ms`. Returns how many of each
-/// kind. Writes nothing.
+/// kind. Needs no room in the store.
 async fn delete_old(
     lake: &Lake,
     files: TableFiles,

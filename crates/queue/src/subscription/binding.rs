@@ -7,7 +7,7 @@ use super::state::State;
 use crate::consume::consumer::Start;
 use crate::error::QueueError;
 use crate::lease::Record;
-use crate::log::entries::{Entries, oldest_version};
+use crate::log::entries::Entries;
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::{CURSOR, SubscriptionName};
 use crate::table::identity::check_entry;
@@ -18,7 +18,7 @@ const MAX_SKEW_MS: i64 = 900_000;
 
 /// Opens the table, which binds `lake` to it; `None` if there is none yet.
 pub(super) async fn open_if_there(lake: &Lake) -> Result<Option<Opened>, QueueError> {
-    if oldest_version(lake).await?.is_none() { Ok(None) } else { open(lake).await.map(Some) }
+    if lake.oldest_version().await?.is_none() { Ok(None) } else { open(lake).await.map(Some) }
 }
 
 /// Binds `lake` to its table, and deletes the subscription if it is that of an earlier table. Fails if its position, or

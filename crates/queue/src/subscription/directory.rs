@@ -16,7 +16,6 @@ use super::state::State;
 use crate::consume::position::Position;
 use crate::error::QueueError;
 use crate::lease::{LeaseError, LeaseObject};
-use crate::log::entries::oldest_version;
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::{
     CURSOR, DIRECTORY, MEMBERS, SubscriptionName, is_of_subscription, member_of,
@@ -80,7 +79,7 @@ pub async fn list_subscriptions(lake: &Lake) -> Result<Vec<SubscriptionName>, Su
             names.push(name);
         }
     }
-    if names.is_empty() && oldest_version(lake).await?.is_none() {
+    if names.is_empty() && lake.oldest_version().await?.is_none() {
         return Err(lake.cannot("open", "it doesn't exist".to_owned()).into());
     }
     Ok(names)

@@ -12,7 +12,6 @@ use super::{SubscriptionError, SubscriptionOptions};
 use crate::consume::consumer::{Consumer, ConsumerOptions, Start};
 use crate::consume::position::Position;
 use crate::lease::{LeaseError, Watch};
-use crate::log::entries::oldest_version;
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
 
@@ -43,7 +42,7 @@ pub async fn seek_subscription(
         let problem = format!("version {version} isn't there yet, the next one will be {next}");
         return Err(lake.cannot("seek in", problem).into());
     }
-    let oldest = oldest_version(lake).await?.unwrap_or(0);
+    let oldest = lake.oldest_version().await?.unwrap_or(0);
     if version < oldest {
         let problem = format!("version {version} is gone, the oldest that is left is {oldest}");
         return Err(lake.cannot("seek in", problem).into());

@@ -17,6 +17,7 @@ use super::open::open;
 use crate::error::{Foreign, Obstacle, QueueError};
 use crate::lease::{Lease, LeaseError};
 use crate::log::announcement::table_of_announced;
+use crate::log::cleaned::CLEANED;
 use crate::log::entry::{ENGINE_INFO, Entry, Metadata, Protocol};
 use crate::log::lake::{Lake, is_log_file};
 use crate::log::subscription_keys::is_of_subscription;
@@ -323,7 +324,7 @@ async fn survey_once(lake: &Lake) -> Result<Survey, QueueError> {
         match form_of(&relative) {
             Form::Ours(directory) => {
                 let own = relative[directory.len()..].trim_start_matches('/');
-                if own != MAINTAINER
+                if ![MAINTAINER, CLEANED].contains(&own)
                     && table_of_announced(own).is_none()
                     && !own.strip_prefix("_s3mq/").is_some_and(is_of_subscription)
                 {
@@ -383,9 +384,8 @@ fn form_of(key: &str) -> Form<'_> {
     let beside = key.strip_prefix("_s3mq/").map(|name| ("", name)).or_else(|| key.split_once("/_s3mq/"));
     if let Some((directory, name)) = beside {
         let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-        // The marker, the maintainer's lease, the objects of subscriptions, and what the plain loops of `benches/layers`
-        // write.
-        let is_ours = [MARKER, MAINTAINER].contains(&format!("_s3mq/{name}").as_str())
+        // The marker, the objects of retention and of subscriptions, and what the plain loops of `benches/layers` write.
+        let is_ours = [MARKER, MAINTAINER, CLEANED].contains(&format!("_s3mq/{name}").as_str())
             || is_of_subscription(name)
             || name.strip_prefix("index/").is_some_and(is_number)
             || name.strip_prefix("data-").is_some_and(is_number);

@@ -1,0 +1,56 @@
+//! What is known of versions that retention has deleted. A consumer that has every message may still be some versions
+//! behind: ends of streams, expiries and compactions hold none. So before the log is cut after such versions, a note beside
+//! the table names them. It states a fact that never changes, so an outdated one does no harm.
+
+use std::ops::RangeInclusive;
+
+use serde::{Deserialize, Serialize};
+
+use super::entries::Entries;
+use super::lake::Lake;
+use crate::error::QueueError;
+
+pub(crate) const CLEANED: &str = "_s3mq/cleaned.json";
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Note {
+    table: String,
+    without_messages: RangeInclusive<u64>,
+}
+
+/// The versions of the bound table that the note names.
+async fn noted(lake: &Lake) -> Result<Option<RangeInclusive<u64>>, QueueError> {
+    let key = lake.prefix().join(CLEANED);
+    let bytes = match lake.read_file(&key).await? {
+        None => lake.read_file(&key).await?,
+        found => found,
+    };
+    let note = bytes.and_then(|bytes| serde_json::from_slice::<Note>(&bytes).ok());
+    Ok(note.filter(|note| Some(&*note.table) == lake.table_id()).map(|note| note.without_messages))
+}
+
+/// Whether these deleted versions are known to have held no message.
+pub(crate) async fn held_no_message(lake: &Lake, gone: &RangeInclusive<u64>) -> Result<bool, QueueError> {
+    Ok(noted(lake).await?.is_some_and(|empty| empty.contains(gone.start()) && empty.contains(gone.end())))
+}
+
+/// Notes which versions right before `cut` hold no message, before those from `oldest` on are deleted.
+pub(crate) async fn note_before(lake: &Lake, oldest: u64, cut: u64) -> Result<(), QueueError> {
+    let (mut first, mut entries) = (cut, Entries::new(lake, (oldest..cut).rev()));
+    while let Some(read) = entries.next().await?
+        && let Ok(Some(entry)) = read.parse()
+        && entry.adds.is_empty()
+        && !entry.removes_rows
+    {
+        first = read.version;
+    }
+    let Some(table) = lake.table_id().filter(|_| first < cut) else { return Ok(()) };
+    if first == oldest
+        && let Some(earlier) = noted(lake).await?.filter(|earlier| earlier.end() + 1 >= oldest)
+    {
+        first = first.min(*earlier.start());
+    }
+    let note = Note { table: table.to_owned(), without_messages: first..=cut - 1 };
+    lake.write_file(CLEANED, serde_json::to_vec(&note).unwrap_or_default().into()).await
+}
