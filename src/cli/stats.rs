@@ -1,5 +1,6 @@
 //! `s3mq stats`.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args as ClapArgs;
@@ -14,12 +15,12 @@ use crate::output::console::{say, say_json};
 use crate::system::signals;
 use s3mq_queue::storage::{LakePath, Store};
 use s3mq_queue::{
-    Lake, Position, SubscriptionName, SubscriptionStats, list_subscriptions, subscription_stats,
+    Lake, Position, SubscriptionMonitor, SubscriptionName, SubscriptionStats, list_subscriptions,
 };
 
 /// Show how the subscriptions of a table stand: what is left to consume, and who consumes
 ///
-/// Asks the store alone, and reads the log from the first message on that isn't acknowledged.
+/// Asks the store alone, and counts exactly.
 #[derive(Debug, ClapArgs)]
 pub(super) struct Args {
     /// The table: s3://BUCKET/PATH, or a PATH within the configured bucket
@@ -50,14 +51,17 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
 async fn show(args: Args) -> Result<Exit, Failure> {
     let store = Store::connect(args.storage.resolve_lake(&args.lake_path)?).await?;
     let lake = Lake::new(&store, args.lake_path.prefix.clone())?;
+    let mut monitors = BTreeMap::new();
     loop {
         let names = match &args.subscription {
             Some(name) => vec![name.clone()],
             None => list_subscriptions(&lake).await?,
         };
         let mut all = Vec::new();
-        for name in &names {
-            all.push(subscription_stats(&lake, name).await?);
+        for name in names {
+            let monitor =
+                monitors.entry(name.clone()).or_insert_with(|| SubscriptionMonitor::new(&lake, name));
+            all.push(monitor.stats().await?);
         }
         match args.json {
             true => all.iter().for_each(say_json),

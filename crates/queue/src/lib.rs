@@ -84,8 +84,8 @@ pub mod low_level {
     pub use crate::retention::{Maintained, RetentionOptions, maintain};
     pub use crate::subscription::{
         Activity, Delivery, Dispatcher, Messages, Receiver, Subscription, SubscriptionError,
-        SubscriptionHandle, SubscriptionOptions, SubscriptionStats, WaitReason, delete_subscription,
-        list_subscriptions, seek_subscription, subscription_stats,
+        SubscriptionHandle, SubscriptionMonitor, SubscriptionOptions, SubscriptionStats, WaitReason,
+        delete_subscription, list_subscriptions, seek_subscription, subscription_stats,
     };
     pub use crate::table::checkpoint::{CheckpointAnswer, CheckpointOptions, make_checkpoint};
     pub use crate::table::clean::{delete_tables, empty_directory};

@@ -5,16 +5,17 @@ use std::time::Duration;
 use metrics::gauge;
 use tokio::task::JoinSet;
 
-use s3mq_queue::{Lake, SubscriptionError, SubscriptionName, subscription_stats};
+use s3mq_queue::{Lake, SubscriptionError, SubscriptionMonitor, SubscriptionName};
 
-/// How often a subscription's backlog is counted. Each count reads the log from the first unacknowledged message on.
+/// How often a subscription's backlog is counted.
 const BACKLOG_EVERY: Duration = Duration::from_secs(5);
 
 /// Serves the backlog of a subscription, until the returned set is dropped.
 pub(super) fn watch(lake: Lake, name: SubscriptionName) -> JoinSet<()> {
     JoinSet::from_iter([async move {
+        let mut monitor = SubscriptionMonitor::new(&lake, name);
         loop {
-            let pause = match subscription_stats(&lake, &name).await {
+            let pause = match monitor.stats().await {
                 Ok(stats) => {
                     gauge!("s3mq_subscription_backlog").set(stats.backlog as f64);
                     BACKLOG_EVERY

@@ -14,6 +14,7 @@
 //! **Several consumers** (`shared`, `key_shared`) have an object each and divide the subscription into slots; see
 //! `members`.
 
+mod backlog;
 mod binding;
 mod consumer;
 mod cursor;
@@ -48,7 +49,7 @@ pub use handle::{Activity, SubscriptionHandle, WaitReason};
 pub use manage::{delete_subscription, seek_subscription};
 pub use messages::Messages;
 pub use receivers::{Dispatcher, Receiver};
-pub use stats::{SubscriptionStats, subscription_stats};
+pub use stats::{SubscriptionMonitor, SubscriptionStats, subscription_stats};
 
 /// Who gets the messages of a subscription.
 #[derive(

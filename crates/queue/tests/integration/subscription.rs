@@ -1,5 +1,7 @@
 //! Subscriptions, on the embedded server and on MinIO.
 
+mod backlog;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};

@@ -13,7 +13,9 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use crate::error::QueueError;
+use crate::log::lake::Lake;
 use crate::storage::Requests;
+use crate::table::open::LAST_CHECKPOINT;
 
 pub(crate) use recent_entries::RecentEntries;
 pub use write::make_checkpoint;
@@ -38,6 +40,12 @@ impl Default for CheckpointOptions {
     fn default() -> Self {
         Self { requests_at_once: 1, append_to_existing: false, entries: BTreeMap::new() }
     }
+}
+
+/// The version that `_last_checkpoint` names.
+pub(crate) async fn last_checkpoint(lake: &Lake) -> Result<Option<u64>, QueueError> {
+    let last = lake.read_file(&lake.prefix().child("_delta_log").join(LAST_CHECKPOINT)).await?;
+    Ok(last.and_then(|last| serde_json::from_slice::<serde_json::Value>(&last).ok()?["version"].as_u64()))
 }
 
 /// The first version after `version` that gets a checkpoint; `None` if `interval` is 0. It is at least `interval` versions

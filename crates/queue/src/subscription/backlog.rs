@@ -1,0 +1,247 @@
+//! Counts the messages that a subscription hasn't acknowledged, exactly. Where messages were dispatched, each data file is
+//! held against the cursors. Of the versions after that only the sum matters, and checkpoints have it for most of them.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use futures::{StreamExt, TryStreamExt, stream};
+use rangemap::RangeSet;
+use tokio::sync::{OnceCell, Semaphore};
+
+use super::SubscriptionType;
+use super::cursor::Cursor;
+use super::slots::{Slot, slots_by_key};
+use crate::blocking::off_the_runtime;
+use crate::consume::position::Position;
+use crate::consume::received::ReceivedBatch;
+use crate::data::columns::Layout;
+use crate::data::parquet_file;
+use crate::error::QueueError;
+use crate::log::entries::{Entries, latest_version, oldest_version};
+use crate::log::entry::Add;
+use crate::log::lake::Lake;
+use crate::table::live_files::live_files;
+use crate::table::open::open;
+use crate::table::schema::layout;
+use crate::table::totals::{Totals, between_checkpoints};
+
+/// The most data files that are fetched at once, and their bytes. A larger one is fetched alone.
+const FILES_AT_ONCE: usize = 256;
+const BYTES_AT_ONCE: u32 = 64 << 20;
+/// If a cursor has moved by more versions, counting the rest anew is quicker than subtracting these.
+const FAR: u64 = 20_000;
+
+#[derive(Debug, Default)]
+pub(super) struct Counted {
+    pub backlog: u64,
+    /// Those of the backlog that were dispatched.
+    pub dispatched: u64,
+    pub next_version: u64,
+}
+
+/// What earlier counts have found in one table.
+#[derive(Debug, Default)]
+pub(super) struct Backlog {
+    /// The files of unacknowledged versions up to the last that was dispatched.
+    files: BTreeMap<u64, Vec<File>>,
+    /// The versions after these, and their messages.
+    unread: (Range<u64>, u64),
+}
+
+#[derive(Debug)]
+struct File {
+    first: Position,
+    messages: u64,
+    /// The slot of each message, if they are divided by key.
+    slots: Option<Vec<Slot>>,
+}
+
+impl Backlog {
+    pub(super) async fn count(
+        &mut self,
+        lake: &Lake,
+        subscription_type: SubscriptionType,
+        cursors: &BTreeMap<Slot, Cursor>,
+    ) -> Result<Counted, QueueError> {
+        let mark = cursors.values().map(Cursor::mark_delete).min().unwrap_or_default();
+        // A LIST of a long log is slow.
+        let known = match lake.read_entry(mark.version.saturating_sub(1)).await? {
+            Some(_) => Some(mark.version.saturating_sub(1)),
+            None => oldest_version(lake).await?,
+        };
+        let Some(known) = known else { return Ok(Counted::default()) };
+        let first = known.max(mark.version);
+        let end = latest_version(lake, known.max(self.unread.0.end.saturating_sub(1))).await? + 1;
+        let mut counted = Counted { next_version: end, ..Counted::default() };
+        let Some(read) = cursors.values().map(Cursor::read).max() else { return Ok(counted) };
+        let unread = version_after(read).max(first).min(end);
+
+        let offsets = Position::of_version(first).offset()..Position::of_version(unread).offset();
+        let gaps = cursors.values().flat_map(|cursor| cursor.gaps(&offsets));
+        let open: RangeSet<u64> =
+            gaps.map(|gap| Position::of(gap.start).version..version_after(gap.end)).collect();
+        let snapshot = mark.is_in_snapshot().then_some(mark.version);
+        self.files.retain(|version, files| {
+            open.contains(version)
+                && files.iter().all(|file| file.first.is_in_snapshot() == (snapshot == Some(*version)))
+        });
+        let new: Vec<_> =
+            open.into_iter().flatten().filter(|version| !self.files.contains_key(version)).collect();
+        let reader = Reader::new(lake, subscription_type == SubscriptionType::KeyShared, snapshot);
+        reader.read(new, |version, files| drop(self.files.insert(version, files))).await?;
+        for file in self.files.values().flatten() {
+            file.count(subscription_type, cursors, &mut counted);
+        }
+        counted.backlog += self.count_unread(lake, unread..end).await?;
+        Ok(counted)
+    }
+
+    async fn count_unread(&mut self, lake: &Lake, versions: Range<u64>) -> Result<u64, QueueError> {
+        let reader = Reader::new(lake, false, None);
+        let (before, messages) = self.unread.clone();
+        let passed = before.start..versions.start;
+        let is_near = (before.start..before.end).contains(&versions.start)
+            && before.end <= versions.end
+            && passed.end - passed.start < FAR.min(before.end - versions.start);
+        let left = match is_near {
+            // Unless retention has deleted some of them.
+            true => Some(reader.sum(passed).await?).filter(|(_, are_there)| *are_there),
+            false => None,
+        };
+        let messages = match left {
+            Some((passed, _)) => {
+                messages.saturating_sub(passed) + reader.sum(before.end..versions.end).await?.0
+            }
+            None => reader.sum_by_checkpoints(versions.clone()).await?,
+        };
+        self.unread = (versions, messages);
+        Ok(messages)
+    }
+}
+
+/// The first version that begins at this offset or after it.
+fn version_after(offset: super::cursor::Offset) -> u64 {
+    offset.checked_sub(1).map_or(0, |last| Position::of(last).version + 1)
+}
+
+impl File {
+    fn count(
+        &self,
+        subscription_type: SubscriptionType,
+        cursors: &BTreeMap<Slot, Cursor>,
+        counted: &mut Counted,
+    ) {
+        let mut count = |slot: Option<Slot>, messages: Range<u64>| {
+            let Some(cursor) = slot.and_then(|slot| cursors.get(&slot)) else { return };
+            let offsets = self.first.skip(messages.start).offset()..self.first.skip(messages.end).offset();
+            for gap in cursor.gaps(&offsets) {
+                counted.backlog += (gap.end - gap.start) as u64;
+                counted.dispatched += (cursor.read().clamp(gap.start, gap.end) - gap.start) as u64;
+            }
+        };
+        match &self.slots {
+            Some(slots) => (0..).zip(slots).for_each(|(number, slot)| count(Some(*slot), number..number + 1)),
+            None => count(subscription_type.slot_of_file(self.first), 0..self.messages),
+        }
+    }
+}
+
+/// Finds out what versions hold: from the log, and from data files where the log doesn't say.
+#[derive(Clone)]
+struct Reader {
+    lake: Lake,
+    with_slots: bool,
+    /// The version whose snapshot is wanted instead of the files that it adds.
+    snapshot: Option<u64>,
+    /// That of other writers' files, once one is met.
+    layout: Arc<OnceCell<Layout>>,
+    room: Arc<Semaphore>,
+}
+
+impl Reader {
+    fn new(lake: &Lake, with_slots: bool, snapshot: Option<u64>) -> Self {
+        let room = Arc::new(Semaphore::new(BYTES_AT_ONCE as usize));
+        Self { lake: lake.clone(), with_slots, snapshot, layout: Arc::default(), room }
+    }
+
+    async fn sum_by_checkpoints(&self, versions: Range<u64>) -> Result<u64, QueueError> {
+        let Some(Totals { versions: covered, messages }) = between_checkpoints(&self.lake, &versions).await?
+        else {
+            return Ok(self.sum(versions).await?.0);
+        };
+        let (too_many, too_few) = (covered.start..versions.start, versions.start..covered.start);
+        let ((too_many, _), (too_few, _), (after, _)) =
+            futures::try_join!(self.sum(too_many), self.sum(too_few), self.sum(covered.end..versions.end))?;
+        Ok((messages + too_few + after).saturating_sub(too_many))
+    }
+
+    /// The messages in these versions, and whether the log has all of them.
+    async fn sum(&self, versions: Range<u64>) -> Result<(u64, bool), QueueError> {
+        let (mut messages, mut missing) = (0, versions.end.saturating_sub(versions.start));
+        let add = |_, files: Vec<File>| {
+            messages += files.iter().map(|file| file.messages).sum::<u64>();
+            missing -= 1;
+        };
+        self.read(versions.collect(), add).await?;
+        Ok((messages, missing == 0))
+    }
+
+    /// Calls `each` with the files of those of these versions that the log has.
+    async fn read(&self, versions: Vec<u64>, mut each: impl FnMut(u64, Vec<File>)) -> Result<(), QueueError> {
+        let entries = stream::try_unfold(Entries::new(&self.lake, versions), |mut entries| async move {
+            Ok::<_, QueueError>(entries.next().await?.map(|read| (read, entries)))
+        });
+        let reader = self.clone();
+        let files = entries.map_ok(move |read| {
+            let reader = reader.clone();
+            async move {
+                let Some(entry) = read.parse()? else { return Ok(None) };
+                Ok(Some((read.version, reader.files(read.version, entry.adds).await?)))
+            }
+        });
+        let mut files = files.try_buffer_unordered(FILES_AT_ONCE).boxed();
+        while let Some(read) = files.try_next().await? {
+            read.into_iter().for_each(|(version, files)| each(version, files));
+        }
+        Ok(())
+    }
+
+    async fn files(self, version: u64, adds: Vec<Add>) -> Result<Vec<File>, QueueError> {
+        let (start, adds) = match self.snapshot == Some(version) {
+            true => (Position::of_snapshot(version), live_files(&self.lake, version).await?),
+            false => (Position::of_version(version), adds),
+        };
+        let files: Vec<_> =
+            (start.file..).zip(adds).map(|(file, add)| (Position { file, ..start }, add)).collect();
+        let files = stream::iter(files).map(move |(first, add)| self.clone().file(first, add));
+        files.buffered(FILES_AT_ONCE).boxed().try_collect().await
+    }
+
+    async fn file(self, first: Position, add: Add) -> Result<File, QueueError> {
+        // In a file of ours, each row is a message.
+        if let Some(origin) = add.origin.filter(|_| !self.with_slots) {
+            return Ok(File { first, messages: origin.rows, slots: None });
+        }
+        let lake = &self.lake;
+        let key = lake.data_key(&add.path).map_err(|problem| lake.cannot("open", problem))?;
+        let of_table =
+            || async { layout(&open(lake).await?.metadata).map_err(|problem| lake.cannot("open", problem)) };
+        let layout = match add.origin {
+            Some(_) => Layout::OURS,
+            None => self.layout.get_or_try_init(of_table).await?.clone(),
+        };
+        let _room = self.room.acquire_many(add.size.min(BYTES_AT_ONCE.into()) as u32).await;
+        // The messages of a file that is deleted or broken are no backlog.
+        let nothing = File { first, messages: 0, slots: None };
+        let Some(bytes) = lake.read_backlog_file(&key, add.size).await? else { return Ok(nothing) };
+        let (size, with_slots) = (bytes.len(), self.with_slots);
+        let decode = move || -> Result<File, String> {
+            let mut decoder = parquet_file::open(bytes, add.rows, &layout)?.decoder(0, usize::MAX / 4);
+            let batch = ReceivedBatch::of_chunks(first, decoder.next_part()?.chunks);
+            let slots = with_slots.then(|| slots_by_key(batch.part(0..batch.len())));
+            Ok(File { first, messages: batch.len() as u64, slots })
+        };
+        Ok(off_the_runtime(size, decode).await?.unwrap_or(nothing))
+    }
+}
