@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use futures::{StreamExt, TryStreamExt, stream};
+
 use crate::error::QueueError;
 use crate::log::entry::LiveFile;
 use crate::log::lake::Lake;
@@ -11,6 +13,8 @@ use crate::table::ownership::is_data_file;
 /// A file of another client takes a request of its own, so its time is believed if it is this much older than need be. Stores
 /// refuse clocks that are off by a quarter of this.
 const MAX_SKEW_MS: i64 = 3_600_000;
+/// Each run of `send` is a stream of its own, so a table may have many.
+const HEADS_AT_ONCE: usize = 64;
 
 /// Splits files, the oldest first, into those that are older than `before_ms` of the store's clock, and the others.
 pub(super) async fn split<'a>(
@@ -22,18 +26,12 @@ pub(super) async fn split<'a>(
     let is_sure = |file: &&LiveFile| file.origin.is_none() && file.committed_ms < before_ms - MAX_SKEW_MS;
     let (mut expired, unsure): (Vec<_>, Vec<_>) = old.iter().partition(is_sure);
     let mut kept = Vec::from_iter(young);
-    for stream in streams(unsure) {
-        // A binary search that begins with the youngest, which mostly settles it.
-        let (mut low, mut high, mut next) = (0, stream.len(), stream.len() - 1);
-        while low < high {
-            match written_ms(lake, stream[next]).await? < before_ms {
-                true => low = next + 1,
-                false => high = next,
-            }
-            next = usize::midpoint(low, high);
-        }
-        expired.extend(&stream[..low]);
-        kept.extend(&stream[low..]);
+    let streams = streams(unsure);
+    let searches: Vec<_> = streams.iter().map(|files| count_older(lake, files, before_ms)).collect();
+    let older: Vec<_> = stream::iter(searches).buffered(HEADS_AT_ONCE).try_collect().await?;
+    for (files, older) in streams.iter().zip(older) {
+        expired.extend(&files[..older]);
+        kept.extend(&files[older..]);
     }
     expired.sort_by_key(|file| file.committed_ms);
     let of_others = kept.iter().filter(|file| !is_data_file(&file.path)).count();
@@ -47,13 +45,26 @@ pub(super) async fn split<'a>(
     Ok((expired, kept))
 }
 
+/// How many files of a stream were written before `before_ms`.
+async fn count_older(lake: &Lake, files: &[&LiveFile], before_ms: i64) -> Result<usize, QueueError> {
+    // A binary search that begins with the youngest, which mostly settles it.
+    let (mut low, mut high, mut next) = (0, files.len(), files.len() - 1);
+    while low < high {
+        match written_ms(lake, files[next]).await? < before_ms {
+            true => low = next + 1,
+            false => high = next,
+        }
+        next = usize::midpoint(low, high);
+    }
+    Ok(low)
+}
+
 /// When the youngest of these files was written, in Unix milliseconds.
 pub(super) async fn youngest_ms(lake: &Lake, files: &[&LiveFile]) -> Result<i64, QueueError> {
-    let mut youngest_ms = files.iter().map(|file| file.committed_ms).max().unwrap_or_default();
-    for stream in streams(files.iter().copied()) {
-        youngest_ms = youngest_ms.max(written_ms(lake, stream[stream.len() - 1]).await?);
-    }
-    Ok(youngest_ms)
+    let streams = streams(files.iter().copied());
+    let times: Vec<_> = streams.iter().map(|files| written_ms(lake, files[files.len() - 1])).collect();
+    let times: Vec<_> = stream::iter(times).buffered(HEADS_AT_ONCE).try_collect().await?;
+    Ok(times.into_iter().chain(files.iter().map(|file| file.committed_ms)).max().unwrap_or_default())
 }
 
 /// The files of each producer epoch in the order in which they were stored, and each other file alone. None is empty.

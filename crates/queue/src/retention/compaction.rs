@@ -22,7 +22,7 @@ use crate::table::commit::Committer;
 const MAX_SMALL_BYTES: u64 = 4 << 20;
 /// The most bytes that are merged into one file. It is held in memory.
 const MAX_BYTES: u64 = 64 << 20;
-const GETS_AT_ONCE: usize = 16;
+const GETS_AT_ONCE: usize = 64;
 
 /// Merges small files of a table with these optional columns: `files_at_once` at a time, or fewer if they reach
 /// [`MAX_BYTES`]. Returns how many files were merged.

@@ -30,7 +30,7 @@ use crate::lease::{Lease, LeaseError};
 use crate::log::lake::Lake;
 use crate::storage::Requests;
 use crate::subscription::slowest_subscription;
-use crate::table::checkpoint::{CheckpointOptions, make_checkpoint};
+use crate::table::checkpoint::{CheckpointOptions, last_checkpoint, make_checkpoint};
 use crate::table::commit::Committer;
 use crate::table::open::{Opened, open};
 use crate::table::ownership::{MAINTAINER, check_writable};
@@ -85,6 +85,10 @@ pub struct Maintained {
 /// How long the lease is held without a renewal.
 const LEASE: Duration = Duration::from_secs(30);
 
+/// A round's checkpoint reads the entries since the last one. A few are read in turn, which spares the commits beside it.
+const ENTRIES_A_CONNECTION: u64 = 64;
+const MAX_CONNECTIONS: u64 = 128;
+
 /// Does one round on a table that s3mq created. Its memory use grows with the number of the table's data files: 150 MB were
 /// measured with 100,000.
 ///
@@ -121,7 +125,10 @@ async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, Qu
     let now_ms = lake.store().now_ms();
     let opened = open_for_removal(lake, options.clear_append_only).await?;
     // Later rounds clean the log up to this checkpoint, and this round reads the table's files from it.
-    let (checkpoint, made) = make_checkpoint(lake, opened.version, CheckpointOptions::default()).await;
+    let entries = opened.version.saturating_sub(last_checkpoint(lake).await?.unwrap_or(0));
+    let requests_at_once = (entries / ENTRIES_A_CONNECTION).clamp(1, MAX_CONNECTIONS) as usize;
+    let making = CheckpointOptions { requests_at_once, ..CheckpointOptions::default() };
+    let (checkpoint, made) = make_checkpoint(lake, opened.version, making).await;
     made?;
     let files = TableFiles::read(lake, opened.version).await?;
 

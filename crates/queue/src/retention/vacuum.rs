@@ -5,15 +5,13 @@ use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
-use futures::{StreamExt, TryStreamExt, future, stream};
+use futures::{StreamExt, TryStreamExt, future};
 
 use super::table_files::TableFiles;
 use crate::error::QueueError;
 use crate::log::lake::Lake;
-use crate::table::ownership::{delete, is_data_file};
-
-/// How many are deleted by one request.
-const AT_ONCE: usize = 1000;
+use crate::table::objects::{delete_all, list};
+use crate::table::ownership::is_data_file;
 
 /// Deletes our data files that aren't in the table, didn't leave it within `grace`, and were stored more than `grace`
 /// before the log's oldest entry. That entry was written at `oldest_ms` of the store's clock. A file is stored before the
@@ -38,19 +36,11 @@ pub(super) async fn delete_unused(
     // wouldn't do: SeaweedFS leaves out a directory that the offset names.
     let first = lake.prefix().join("_delta_log~");
     let place = lake.clone();
-    let listing = lake.store().objects().list_with_offset(Some(lake.prefix().path()), &first);
-    let unused = listing.try_filter_map(|object| {
+    let unused = list(lake, Some(&first)).try_filter_map(move |object| {
         let key = place.relative(&object.location);
         let is_old = object.last_modified.timestamp_millis() < before_ms;
         let is_unused = is_old && is_data_file(&key) && !used.contains(&hash(&key));
         future::ready(Ok(is_unused.then_some(object.location)))
     });
-    let mut unused = unused.try_chunks(AT_ONCE).boxed();
-    let mut deleted = 0;
-    while let Some(keys) = unused.next().await {
-        let keys = keys.map_err(|error| lake.failed(format!("LIST of {}", lake.describe()), &error.1))?;
-        deleted += keys.len() as u64;
-        delete(lake, stream::iter(keys.into_iter().map(Ok)).boxed()).await?;
-    }
-    Ok(deleted)
+    delete_all(lake, unused.boxed()).await
 }

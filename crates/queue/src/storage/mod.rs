@@ -241,6 +241,11 @@ impl Store {
         !self.requests.is_unsorted.load(Relaxed)
     }
 
+    /// Whether a listing can begin at any key without reading those before, as far as is known.
+    pub(crate) fn lists_from_an_offset(&self) -> bool {
+        self.lists_in_order() && !self.requests.lacks_start_after.load(Relaxed)
+    }
+
     /// Takes over from another connection to the same store whether its listings are sorted.
     pub fn learn_from(&self, other: &Self) {
         self.requests.is_unsorted.fetch_or(!other.lists_in_order(), Relaxed);

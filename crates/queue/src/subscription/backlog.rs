@@ -18,7 +18,7 @@ use crate::consume::received::ReceivedBatch;
 use crate::data::columns::Layout;
 use crate::data::parquet_file;
 use crate::error::QueueError;
-use crate::log::entries::{Entries, latest_version, oldest_version};
+use crate::log::entries::{Entries, latest_version};
 use crate::log::entry::Add;
 use crate::log::lake::Lake;
 use crate::table::live_files::live_files;
@@ -68,7 +68,7 @@ impl Backlog {
         // A LIST of a long log is slow.
         let known = match lake.read_entry(mark.version.saturating_sub(1)).await? {
             Some(_) => Some(mark.version.saturating_sub(1)),
-            None => oldest_version(lake).await?,
+            None => lake.oldest_version().await?,
         };
         let Some(known) = known else { return Ok(Counted::default()) };
         let first = known.max(mark.version);

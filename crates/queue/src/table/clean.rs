@@ -3,7 +3,8 @@
 use futures::{StreamExt, TryStreamExt, future, stream};
 
 use super::commit::TIP_MAY_BE_STALE;
-use super::ownership::{MARKER, delete, is_of_this_directory, own_directory, write_marker};
+use super::objects::{delete_all, list};
+use super::ownership::{MARKER, delete, is_made_by_s3mq, is_of_this_directory, own_directory, write_marker};
 use crate::error::{Foreign, QueueError};
 use crate::log::lake::Lake;
 
@@ -24,7 +25,8 @@ pub async fn empty_directory(lake: &Lake) -> Result<Option<Foreign>, QueueError>
 pub async fn delete_tables(tables: &[Lake]) -> Result<(), QueueError> {
     let mut in_use = Vec::new();
     for lake in tables {
-        if own_directory(lake).await?.0 {
+        // The first saves a listing of the whole table.
+        if is_made_by_s3mq(lake).await? || own_directory(lake).await?.0 {
             delete_all_but_the_marker(lake).await?;
             in_use.push(lake);
         }
@@ -65,12 +67,11 @@ async fn delete_where(
     is_due: impl Fn(&str) -> bool + Send + 'static,
 ) -> Result<u64, QueueError> {
     let place = lake.clone();
-    let listing = lake.store().objects().list(Some(lake.prefix().path()));
-    let keys = listing.map_ok(|object| object.location).try_filter(move |key| {
+    let keys = list(lake, None).map_ok(|object| object.location).try_filter(move |key| {
         let key = place.relative(key);
         future::ready(is_of_this_directory(&key) && key != MARKER && is_due(&key))
     });
-    delete(lake, keys.boxed()).await
+    delete_all(lake, keys.boxed()).await
 }
 
 async fn delete_marker(lake: &Lake) -> Result<(), QueueError> {

@@ -7,9 +7,11 @@ pub(crate) mod commit;
 pub(crate) mod create;
 pub(crate) mod identity;
 pub(crate) mod live_files;
+pub(crate) mod objects;
 pub(crate) mod open;
 pub(crate) mod ownership;
 pub(crate) mod schema;
+pub(crate) mod totals;
 pub(crate) mod transaction;
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::access::{Access, is_created_by_s3mq};
+use super::objects;
 use super::open::open;
 use crate::error::{Foreign, Obstacle, QueueError};
 use crate::lease::{Lease, LeaseError};
@@ -173,7 +174,7 @@ pub async fn lock_out_benches(lake: &Lake, whole: bool, holder: &str) -> Result<
     }
     // A listing may lack a lock, which is overwritten all the time. So it is also looked for above each table.
     let mut unlisted = BTreeSet::new();
-    let mut listing = lake.store().objects().list(Some(lake.prefix().path()));
+    let mut listing = objects::list(lake, None);
     let failed = |error| lake.failed(format!("LIST of {}", lake.describe()), &error);
     while let Some(ObjectMeta { location: key, .. }) = listing.try_next().await.map_err(failed)? {
         if key.filename() == Some(BENCH_LOCK) {
@@ -242,7 +243,7 @@ fn refuse(lake: &Lake, foreign: Option<Foreign>) -> Result<(), QueueError> {
 
 /// Whether s3mq made the table in the directory of `lake` or, if there is no table, marked the directory or wrote all that is
 /// left of a log.
-async fn is_made_by_s3mq(lake: &Lake) -> Result<bool, QueueError> {
+pub(super) async fn is_made_by_s3mq(lake: &Lake) -> Result<bool, QueueError> {
     if let Some(entry) = lake.read_entry(0).await? {
         let metadata = Entry::parse(&entry).ok().and_then(|entry| entry.metadata);
         return Ok(metadata.is_some_and(|metadata| is_created_by_s3mq(&metadata)));
@@ -309,7 +310,7 @@ async fn survey(lake: &Lake) -> Result<Survey, QueueError> {
 
 async fn survey_once(lake: &Lake) -> Result<Survey, QueueError> {
     let mut survey = Survey::default();
-    let mut listing = lake.store().objects().list(Some(lake.prefix().path()));
+    let mut listing = objects::list(lake, None);
     while let Some(object) = listing.next().await {
         let ObjectMeta { location: key, size, .. } = match object {
             Ok(object) => object,
