@@ -21,11 +21,7 @@ struct Note {
 
 /// The versions of the bound table that the note names.
 async fn noted(lake: &Lake) -> Result<Option<RangeInclusive<u64>>, QueueError> {
-    let key = lake.prefix().join(CLEANED);
-    let bytes = match lake.read_file(&key).await? {
-        None => lake.read_file(&key).await?,
-        found => found,
-    };
+    let bytes = lake.read_file_twice(&lake.prefix().join(CLEANED)).await?;
     let note = bytes.and_then(|bytes| serde_json::from_slice::<Note>(&bytes).ok());
     Ok(note.filter(|note| Some(&*note.table) == lake.table_id()).map(|note| note.without_messages))
 }

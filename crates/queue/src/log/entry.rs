@@ -356,6 +356,11 @@ pub(crate) fn commit_of_end(commit_id: Uuid, end: EndOfStream, now_us: i64) -> V
     json!({ "commitInfo": info }).to_string().into_bytes()
 }
 
+/// The bytes of a commit that only takes up its version.
+pub(crate) fn commit_of_nothing(commit_id: Uuid, now_ms: i64) -> Vec<u8> {
+    json!({ "commitInfo": commit_info("FILL GAP", commit_id, now_ms) }).to_string().into_bytes()
+}
+
 /// A data file in the current state of the table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct LiveFile {

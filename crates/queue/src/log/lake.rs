@@ -11,7 +11,7 @@ use deltalake::logstore::{CommitOrBytes, LogStoreRef, StorageConfig, default_log
 use futures::{StreamExt, TryStreamExt};
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
-use object_store::{ObjectStore, ObjectStoreExt};
+use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -409,6 +409,14 @@ impl Lake {
         }
     }
 
+    /// Like [`Lake::read_file`], for a file whose absence decides something: one 404 isn't believed.
+    pub(crate) async fn read_file_twice(&self, key: &Path) -> Result<Option<Bytes>, QueueError> {
+        match self.read_file(key).await? {
+            None => self.read_file(key).await,
+            found => Ok(found),
+        }
+    }
+
     /// Like [`Lake::read_file`] for a file of about `size` bytes that messages wait for.
     pub(crate) async fn read_data_file(&self, key: &Path, size: u64) -> Result<Option<Bytes>, QueueError> {
         self.read_hedged(Hedge::Get, key, size).await
@@ -430,8 +438,12 @@ impl Lake {
     /// When an object was written, in Unix milliseconds of the store's clock, rounded down to seconds; `None` if it isn't
     /// there.
     pub(crate) async fn written_ms(&self, key: &Path) -> Result<Option<i64>, QueueError> {
+        Ok(self.head(key).await?.map(|object| object.last_modified.timestamp_millis()))
+    }
+
+    pub(crate) async fn head(&self, key: &Path) -> Result<Option<ObjectMeta>, QueueError> {
         match self.store.objects().head(key).await {
-            Ok(object) => Ok(Some(object.last_modified.timestamp_millis())),
+            Ok(object) => Ok(Some(object)),
             Err(object_store::Error::NotFound { .. }) => Ok(None),
             Err(error) => Err(self.failed(format!("HEAD of {key}"), &error)),
         }

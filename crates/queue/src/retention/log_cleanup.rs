@@ -5,11 +5,13 @@
 use std::collections::BTreeSet;
 
 use futures::{StreamExt, stream};
+use object_store::ObjectMeta;
 use object_store::path::Path;
 
 use crate::error::QueueError;
 use crate::log::cleaned::note_before;
 use crate::log::lake::{Lake, checkpoint_name, version_of_entry, version_of_log_file};
+use crate::table::objects::KEYS_A_DELETE;
 use crate::table::ownership::delete;
 
 /// A longer gap in a listing is taken for a gap in the log, as after a late entry.
@@ -54,12 +56,26 @@ async fn clean_once(lake: &Lake, before_ms: i64) -> Result<(u64, Option<i64>), Q
                 lake.store().unless_full(note_before(lake, oldest, version)).await.transpose()?;
                 let kept = found.split_off(&(version, Path::default()));
                 let old = std::mem::replace(&mut found, kept);
-                deleted += old.len() as u64;
-                delete(lake, stream::iter(old).map(|(_, path)| Ok(path)).boxed()).await?;
+                deleted +=
+                    delete_before(lake, &object, old.into_iter().map(|(_, key)| key).collect()).await?;
                 (oldest, oldest_ms) = (version, Some(written_ms));
             }
         }
         found.insert((version, object.location));
     }
     Ok((deleted, oldest_ms))
+}
+
+/// Deletes these files in order, for as long as the log has the entry `kept` that was listed after them. While this process
+/// is suspended, another table with the same keys may take the place of its own.
+async fn delete_before(lake: &Lake, kept: &ObjectMeta, keys: Vec<Path>) -> Result<u64, QueueError> {
+    // A HEAD has whole seconds.
+    let is_same = |now: ObjectMeta| now.last_modified.timestamp() <= kept.last_modified.timestamp() + 1;
+    for keys in keys.chunks(KEYS_A_DELETE) {
+        if !lake.head(&kept.location).await?.is_some_and(is_same) {
+            return Err(lake.cannot("maintain", "its log was deleted meanwhile; run it again".to_owned()));
+        }
+        delete(lake, stream::iter(keys.to_vec()).map(Ok).boxed()).await?;
+    }
+    Ok(keys.len() as u64)
 }

@@ -4,6 +4,7 @@
 //! and is another writer's, or if no PUT of ours can have been applied and a listing shows later versions.
 
 mod late;
+mod stray;
 
 use std::time::Duration;
 
@@ -209,6 +210,13 @@ impl Committer {
             let put = self.lake.write_entry(self.next, entry.clone(), proposal.commit_id());
             let (written, sent) = put.await?;
             retries += sent - 1;
+            // While this process was suspended, another table may have taken the place of its own.
+            if self.tip_seen.elapsed() > self.stale_after
+                && let Err(gone @ QueueError::MadeAnew { .. }) = self.witness.check(&self.lake).await
+            {
+                stray::mend(&self.lake, self.next, &entry, proposal.files_to_keep()).await;
+                return Err(gone.into());
+            }
             let refusal = match written {
                 Written::Yes => break,
                 Written::Exists => None,

@@ -14,7 +14,7 @@ use crate::log::lake::Lake;
 const LONG_LISTING: usize = 20_000;
 /// Into how many parts the log and the data files are each divided.
 const PARTS: u64 = 16;
-const KEYS_A_DELETE: usize = 1_000;
+pub(crate) const KEYS_A_DELETE: usize = 1_000;
 const DELETES_AT_ONCE: usize = 8;
 
 type Objects = BoxStream<'static, object_store::Result<ObjectMeta>>;

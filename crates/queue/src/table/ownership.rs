@@ -55,7 +55,7 @@ pub(crate) async fn refuse_while_deleting(lake: &Lake, action: &'static str) -> 
 }
 
 async fn read_marker(lake: &Lake) -> Result<Value, QueueError> {
-    let marker = lake.read_file(&lake.prefix().join(MARKER)).await?;
+    let marker = lake.read_file_twice(&lake.prefix().join(MARKER)).await?;
     Ok(marker.and_then(|marker| serde_json::from_slice(&marker).ok()).unwrap_or_default())
 }
 

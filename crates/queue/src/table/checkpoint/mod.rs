@@ -44,7 +44,7 @@ impl Default for CheckpointOptions {
 
 /// The version that `_last_checkpoint` names.
 pub(crate) async fn last_checkpoint(lake: &Lake) -> Result<Option<u64>, QueueError> {
-    let last = lake.read_file(&lake.prefix().child("_delta_log").join(LAST_CHECKPOINT)).await?;
+    let last = lake.read_file_twice(&lake.prefix().child("_delta_log").join(LAST_CHECKPOINT)).await?;
     Ok(last.and_then(|last| serde_json::from_slice::<serde_json::Value>(&last).ok()?["version"].as_u64()))
 }
 

@@ -6,6 +6,8 @@ use std::sync::{Arc, OnceLock};
 
 use delta_kernel::checkpoint::LastCheckpointHintStats;
 use delta_kernel::{Engine, SnapshotRef};
+use futures::{StreamExt, stream};
+use object_store::ObjectMeta;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_blocking;
@@ -14,10 +16,10 @@ use super::data_files::{Base, EntriesRead};
 use super::{CheckpointAnswer, CheckpointOptions};
 use crate::error::QueueError;
 use crate::log::kernel::engine;
-use crate::log::lake::Lake;
+use crate::log::lake::{Lake, checkpoint_name};
 use crate::storage::{ObservedReads, Requests};
-use crate::table::open::{protocol_and_metadata, snapshot};
-use crate::table::ownership::check_writable;
+use crate::table::open::{LAST_CHECKPOINT, protocol_and_metadata, snapshot};
+use crate::table::ownership::{check_writable, delete};
 
 /// The nice value of a checkpoint's threads, lower in priority than those that commit: on a busy machine a checkpoint
 /// waits, not a commit.
@@ -104,6 +106,7 @@ async fn write(
     {
         reads.know(options.entries.iter().map(|(version, entry)| (lake.entry_key(*version), entry.clone())));
     }
+    let entry = lake.head(&lake.entry_key(version)).await?;
     let what = || format!("the checkpoint of version {version} of {}", lake.describe());
     let place = lake.clone();
     let written = spawn_blocking(move || {
@@ -113,7 +116,7 @@ async fn write(
     });
     let written = lake.store().unless_stalled(what, written).await;
     let written = written.map_err(|outage| lake.stalled(what(), outage))?;
-    let Err(error) = written? else { return Ok(()) };
+    let Err(error) = written? else { return take_back_if_stray(&lake, version, entry).await };
     match error.downcast::<QueueError>() {
         Ok(error) => Err(*error),
         Err(error) => match lake.failed(what(), &*error) {
@@ -123,6 +126,22 @@ async fn write(
             error => Err(error),
         },
     }
+}
+
+/// Deletes the checkpoint if its version is no longer `entry`. While this process was suspended, another table may have
+/// taken the place of its own, and readers of that one would take the checkpoint for its state.
+async fn take_back_if_stray(lake: &Lake, version: u64, entry: Option<ObjectMeta>) -> Result<(), QueueError> {
+    let is_same = async || {
+        let now = lake.head(&lake.entry_key(version)).await?;
+        Ok::<_, QueueError>(now.map(|now| now.e_tag) == entry.as_ref().map(|entry| entry.e_tag.clone()))
+    };
+    if entry.is_none() || is_same().await? || is_same().await? {
+        return Ok(());
+    }
+    let log = lake.prefix().child("_delta_log");
+    let keys = [LAST_CHECKPOINT, &checkpoint_name(version)].map(|name| Ok(log.join(name)));
+    delete(lake, stream::iter(keys).boxed()).await?;
+    Err(QueueError::Checkpoint(format!("version {version} was deleted meanwhile")))
 }
 
 /// An error of the queue, or of the kernel, which may report a failed request as an error of its own.

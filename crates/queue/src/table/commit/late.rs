@@ -5,12 +5,11 @@
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
-use serde_json::Value;
 
 use crate::error::QueueError;
 use crate::log::MIN_RETENTION;
 use crate::log::lake::Lake;
-use crate::table::open::LAST_CHECKPOINT;
+use crate::table::checkpoint::last_checkpoint;
 use crate::table::ownership::delete;
 
 /// After a shorter pause, what follows the end of the log can't have been cleaned away. Half of the shortest retention
@@ -20,9 +19,7 @@ pub(super) const LONG_PAUSE: Duration = Duration::from_secs(MIN_RETENTION.as_sec
 /// Whether a version lies before the checkpoint that a cleaned log begins with, whether it has an entry or not.
 pub(crate) async fn is_cleaned(lake: &Lake, version: u64) -> Result<bool, QueueError> {
     // This GET mostly saves the LIST.
-    let last = lake.read_file(&lake.prefix().child("_delta_log").join(LAST_CHECKPOINT)).await?;
-    let last = last.and_then(|last| serde_json::from_slice::<Value>(&last).ok()?["version"].as_u64());
-    if last <= Some(version) {
+    if last_checkpoint(lake).await? <= Some(version) {
         return Ok(false);
     }
     match lake.oldest_checkpoint().await?.filter(|oldest| *oldest > version) {
