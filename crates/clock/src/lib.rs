@@ -24,7 +24,7 @@ use rustix::time::{ClockId, clock_gettime};
 use s3mq_system::{BOOT_CLOCK, boot_id};
 
 #[doc(hidden)]
-pub use simulated::follow_tokio;
+pub use simulated::{follow_tokio, follow_tokio_from};
 pub use timer::Timer;
 
 /// Nanoseconds of `CLOCK_MONOTONIC`: since some fixed point of this boot, never stepping back.
@@ -47,6 +47,9 @@ pub fn boottime_ns() -> u64 {
 
 /// Processor time that this thread has used, in microseconds, without the time that it waited for a processor.
 pub fn thread_cpu_us() -> i64 {
+    if simulated::now().is_some() {
+        return 0;
+    }
     let time = clock_gettime(ClockId::ThreadCPUTime);
     time.tv_sec * 1_000_000 + time.tv_nsec / 1_000
 }

@@ -11,7 +11,12 @@ thread_local! {
 
 /// Returns a function that makes the clocks of the thread that calls it follow tokio's.
 pub fn follow_tokio() -> impl Fn() + Send + Sync + 'static {
-    let origin = (Instant::now(), super::monotonic_ns(), super::wall_us());
+    follow_tokio_from(super::monotonic_ns(), super::wall_us())
+}
+
+/// The same, for clocks that have these readings now.
+pub fn follow_tokio_from(monotonic_ns: u64, wall_us: i64) -> impl Fn() + Send + Sync + 'static {
+    let origin = (Instant::now(), monotonic_ns, wall_us);
     move || ORIGIN.set(Some(origin))
 }
 

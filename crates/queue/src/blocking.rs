@@ -1,4 +1,6 @@
-//! Work that would hold up the runtime: encoding and decoding of large batches.
+//! Work that would hold up the runtime: delta-rs's kernel, and encoding and decoding of large batches.
+
+use tokio::task::JoinHandle;
 
 use crate::error::QueueError;
 
@@ -13,5 +15,14 @@ pub(crate) async fn off_the_runtime<T: Send + 'static>(
     if bytes <= QUICK_BYTES {
         return Ok(work());
     }
-    Ok(tokio::task::spawn_blocking(work).await?)
+    Ok(spawn_blocking(work).await?)
+}
+
+/// As tokio's. A simulation waits for the work, so that it doesn't race with its tasks.
+pub(crate) fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
+    #[cfg(test)]
+    if crate::simulation::is_running() {
+        return tokio::spawn(std::future::ready(crate::simulation::block(work)));
+    }
+    tokio::task::spawn_blocking(work)
 }

@@ -39,6 +39,7 @@ mod lease;
 mod log;
 mod produce;
 mod queue;
+mod random;
 mod retention;
 #[cfg(test)]
 mod simulation;

@@ -139,6 +139,7 @@ impl Tail {
             if !self.is_asked && self.schedule.until_due(self.next).now_or_never().is_none() {
                 self.found_at_once = 0;
                 tokio::select! {
+                    biased;
                     () = self.schedule.until_due(self.next) => {}
                     () = self.asked.notified() => self.is_asked = true,
                 }

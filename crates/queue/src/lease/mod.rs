@@ -22,6 +22,7 @@ use tokio::sync::{mpsc, oneshot, watch::Sender};
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
+use crate::random;
 use crate::storage::{Hedge, StorageError, Store};
 
 pub(super) use watch::Watch;
@@ -144,7 +145,7 @@ impl<T: LeaseState> LeaseObject<T> {
     /// write proves that the object was missing, and it makes later writes of a former holder fail.
     pub(super) async fn read_or_fence(&self, state: T) -> Result<(Record<T>, UpdateVersion), LeaseError> {
         let ended =
-            Record { generation: 0, holder: None, id: Uuid::new_v4(), renewal: 0, duration_ms: 0, state };
+            Record { generation: 0, holder: None, id: random::id(), renewal: 0, duration_ms: 0, state };
         for _ in 0..MAX_TRIES {
             if let Some(found) = self.read_once().await? {
                 return Ok(found);
@@ -215,7 +216,7 @@ impl<T: LeaseState> LeaseObject<T> {
     /// the lease after all.
     pub(super) async fn expel(&self, record: Record<T>, version: UpdateVersion) -> Result<bool, LeaseError> {
         let generation = record.generation + 1;
-        let ended = Record { generation, holder: None, id: Uuid::new_v4(), ..record };
+        let ended = Record { generation, holder: None, id: random::id(), ..record };
         Ok(self.write(&ended, version).await?.is_ok())
     }
 
@@ -229,7 +230,7 @@ impl<T: LeaseState> LeaseObject<T> {
         duration: Duration,
         next: impl Fn(Option<&Record<T>>) -> Result<T, E>,
     ) -> Result<Taken<T>, E> {
-        let id = Uuid::new_v4();
+        let id = random::id();
         let (mut refused, mut is_said, mut was_left, mut sent_ns) = (0, false, false, 0);
         loop {
             let (before, mode) = match self.read().await? {
@@ -365,6 +366,7 @@ impl<T: LeaseState> Taken<T> {
         loop {
             let (mut answers, mut is_released) = (Vec::new(), false);
             let mut request = tokio::select! {
+                biased;
                 request = requested.recv() => match request {
                     Some(request) => Some(request),
                     // The lease was dropped.

@@ -8,6 +8,7 @@ use super::MIN_DELETED_FILE_RETENTION;
 use super::entry::{ProducerEpoch, StoredFile};
 use super::lake::Lake;
 use crate::error::QueueError;
+use crate::random;
 use s3mq_clock::boottime_ns;
 
 /// The name of an epoch's file that begins with this sequence number.
@@ -26,7 +27,7 @@ pub(crate) async fn store_again_if_old(lake: &Lake, files: &mut [StoredFile]) ->
     let is_old = |sent_ns| Duration::from_nanos(boottime_ns() - sent_ns) > MIN_DELETED_FILE_RETENTION / 2;
     for StoredFile { path, upload, .. } in files {
         if let Some((body, sent_ns)) = upload.as_mut().filter(|(_, sent_ns)| is_old(*sent_ns)) {
-            (*path, *sent_ns) = (name(Uuid::new_v4()), boottime_ns());
+            (*path, *sent_ns) = (name(random::id()), boottime_ns());
             lake.write_file(path, body.clone()).await?;
         }
     }

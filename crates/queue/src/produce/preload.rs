@@ -8,7 +8,6 @@ use std::num::NonZeroU16;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use tokio::task::JoinHandle;
-use uuid::Uuid;
 
 use super::upload::{Naming, store_batch};
 use crate::data::batch::Batch;
@@ -18,6 +17,7 @@ use crate::error::QueueError;
 use crate::log::announcement::After;
 use crate::log::entry::{ProducerEpoch, commit_of_files};
 use crate::log::lake::Lake;
+use crate::random;
 use crate::table::checkpoint::{CheckpointAnswer, CheckpointOptions, make_checkpoint, next_due};
 use crate::table::commit::Committer;
 use crate::table::open::open_for_writing;
@@ -87,7 +87,7 @@ pub async fn preload_as(
 ) -> Result<Preloaded, QueueError> {
     let lake = &lake.without_hedging();
     let opened = open_for_writing(lake, &options.columns, options.append_to_existing).await?;
-    let epoch = |producer| ProducerEpoch { producer: i32::from(producer), epoch: Uuid::new_v4() };
+    let epoch = |producer| ProducerEpoch { producer: i32::from(producer), epoch: random::id() };
     let epochs: Vec<_> = (0..writers.producers.get()).map(epoch).collect();
     let turns: Vec<_> = epochs.chunks(if writers.group_commit { epochs.len() } else { 1 }).collect();
     let (before, last) = (opened.version, opened.version + options.versions);
@@ -122,7 +122,7 @@ pub async fn preload_as(
                         store_batch(lake.clone(), by, format, anchor.clone(), seq, batch, naming).await?,
                     );
                 }
-                let commit_id = Uuid::new_v4();
+                let commit_id = random::id();
                 let entry = Bytes::from(commit_of_files(commit_id, anchor.now_us(), &files));
                 let mut committer = Committer::of_version(lake.clone(), version);
                 if committer.commit(entry.clone(), commit_id).await?.version == version {

@@ -26,6 +26,7 @@ use crate::log::MIN_DELETED_FILE_RETENTION;
 use crate::log::announcement::After;
 use crate::log::entry::{EndOfStream, Entry, ProducerEpoch, StoredFile, commit_of_end};
 use crate::log::lake::Lake;
+use crate::random;
 use crate::table::checkpoint::RecentEntries;
 use crate::table::commit::{Committed, Committer, is_cleaned};
 use crate::table::identity::{has_table, mark_remains};
@@ -122,7 +123,7 @@ impl Producer {
     pub async fn open(lake: &Lake, options: ProducerOptions) -> Result<Self, QueueError> {
         let lake = &lake.bound();
         let opened = open_for_writing(lake, &options.columns, options.append_to_existing).await?;
-        let by = ProducerEpoch { producer: options.producer_id, epoch: Uuid::new_v4() };
+        let by = ProducerEpoch { producer: options.producer_id, epoch: random::id() };
         let (batches, incoming) = mpsc::channel(1);
         let (anchor, columns) = (options.anchor.clone(), options.columns.clone());
         let group = options.group_commit.map(|interval| {
@@ -251,7 +252,7 @@ impl Commits {
         if let Some(group) = &mut self.group {
             return group.commit(&mut self.committer, files).await;
         }
-        let mut append = Append { commit_id: Uuid::new_v4(), sent_us: anchor.now_us(), files };
+        let mut append = Append { commit_id: random::id(), sent_us: anchor.now_us(), files };
         Ok(CommittedBy::Us(self.committer.commit_proposal(&mut append).await?, append.commit_id))
     }
 
@@ -300,6 +301,7 @@ impl Pipeline {
             }
             let has_room = uploads.len() + stored.len() + committing.len() < max_inflight;
             tokio::select! {
+                biased;
                 Some((commits, committed)) = OptionFuture::from(commit.as_mut()), if commit.is_some() => {
                     commit = None;
                     idle = Some(commits);
@@ -329,7 +331,7 @@ impl Pipeline {
             }
         }
         if let Some(mut commits) = idle {
-            let commit_id = Uuid::new_v4();
+            let commit_id = random::id();
             let end =
                 EndOfStream { by: self.by, count: self.appended.messages, committed_us: None, version: 0 };
             let entry = commit_of_end(commit_id, end, self.options.anchor.now_us());

@@ -4,7 +4,6 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
-use uuid::Uuid;
 
 use super::checkpointer::Checkpointer;
 use super::producer::{ProducerOptions, check_batch};
@@ -13,6 +12,7 @@ use crate::data::batch::Batch;
 use crate::error::QueueError;
 use crate::log::entry::{EndOfStream, Entry, ProducerEpoch, Txn, commit_of_end};
 use crate::log::lake::Lake;
+use crate::random;
 use crate::table::checkpoint::RecentEntries;
 use crate::table::commit::Committer;
 use crate::table::open::open_for_writing;
@@ -76,7 +76,7 @@ impl TransactionalProducer {
             open_for_writing(&self.lake, &self.options.columns, self.options.append_to_existing).await?;
         let committer = Committer::after(self.lake.clone(), opened.version, opened.asked);
         Ok(Table {
-            by: ProducerEpoch { producer: self.options.producer_id, epoch: Uuid::new_v4() },
+            by: ProducerEpoch { producer: self.options.producer_id, epoch: random::id() },
             appended: 0,
             committer: committer.noting(self.recent.clone()),
             version: opened.version,
@@ -148,7 +148,7 @@ impl TransactionalProducer {
             files.push(stored.await?);
         }
         let of_txn = |one: &Transaction<'_>| Txn { app_id: one.app_id.to_owned(), version: one.next };
-        let (commit_id, ours) = (Uuid::new_v4(), transactions.iter().map(of_txn).collect::<Vec<_>>());
+        let (commit_id, ours) = (random::id(), transactions.iter().map(of_txn).collect::<Vec<_>>());
         let inner = Append { commit_id, sent_us: anchor.now_us(), files };
         let mut once = TxnProposal { lake: &lake, inner, transactions: &ours, last: &mut table.last };
         table.version = table.committer.commit_proposal(&mut once).await?.version;
@@ -163,7 +163,7 @@ impl TransactionalProducer {
     /// # Errors
     /// When the store fails.
     pub async fn finish(mut self) -> Result<(), QueueError> {
-        let (mut table, commit_id) = (self.take_table().await?, Uuid::new_v4());
+        let (mut table, commit_id) = (self.take_table().await?, random::id());
         let end = EndOfStream { by: table.by, count: table.appended, committed_us: None, version: 0 };
         let entry = commit_of_end(commit_id, end, self.options.anchor.now_us());
         table.committer.commit(Bytes::from(entry), commit_id).await?;

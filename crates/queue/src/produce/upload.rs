@@ -15,6 +15,7 @@ use crate::log::announcement::{After, Announcement};
 use crate::log::data_files::{name, predictable_name};
 use crate::log::entry::{Origin, ProducerEpoch, StoredFile, commit_of_files};
 use crate::log::lake::Lake;
+use crate::random;
 use crate::storage::Hedge;
 use crate::table::commit::Proposal;
 use s3mq_clock::{Anchor, boottime_ns, thread_cpu_us};
@@ -67,7 +68,7 @@ pub(crate) async fn store_batch(
                 Announcement { after, origin, size, stamps_us }.path()
             }
             Naming::Predictable if !is_hedge => predictable_name(by, first_seq),
-            Naming::Predictable | Naming::Random => name(Uuid::new_v4()),
+            Naming::Predictable | Naming::Random => name(random::id()),
         };
         let (lake, body) = (lake.clone(), body.clone());
         async move { lake.write_file(&path, body).await.map(|()| path) }

@@ -2,13 +2,13 @@
 
 use bytes::Bytes;
 use serde_json::{Value, json};
-use tokio::task::spawn_blocking;
-use uuid::Uuid;
 
 use super::change::Change;
+use crate::blocking::spawn_blocking;
 use crate::error::{Obstacle, QueueError};
 use crate::log::entry::{ENGINE_INFO, commit_of_metadata};
 use crate::log::lake::Lake;
+use crate::random;
 use crate::table::access::{APPEND_ONLY, CREATED_BY};
 use crate::table::commit::Committer;
 use crate::table::open::{Opened, open, snapshot};
@@ -27,7 +27,7 @@ pub(super) async fn open_for_removal(lake: &Lake, clear: bool) -> Result<Opened,
     metadata["configuration"][APPEND_ONLY] = json!("false");
     // So far, version 0 shows that s3mq created the table. It may be deleted by a cleanup of the log from now on.
     metadata["configuration"][CREATED_BY] = json!(ENGINE_INFO);
-    let commit_id = Uuid::new_v4();
+    let commit_id = random::id();
     let entry = Bytes::from(commit_of_metadata(commit_id, lake.store().now_ms(), &metadata));
     let mut committer = Committer::after(lake.clone(), opened.version, opened.asked);
     committer.commit_proposal(&mut Change { lake, commit_id, entry }).await?;

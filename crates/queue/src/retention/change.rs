@@ -6,6 +6,7 @@ use uuid::Uuid;
 use crate::error::QueueError;
 use crate::log::entry::{Entry, LiveFile, commit_of_expired};
 use crate::log::lake::Lake;
+use crate::random;
 use crate::table::commit::{Committer, Proposal};
 
 /// An entry to commit, unless another writer removes files from the table or changes its `metaData` first.
@@ -50,7 +51,7 @@ pub(super) async fn expire(
     files_a_commit: usize,
 ) -> Result<(), QueueError> {
     for files in files.chunks(files_a_commit) {
-        let commit_id = Uuid::new_v4();
+        let commit_id = random::id();
         let entry = Bytes::from(commit_of_expired(commit_id, lake.store().now_ms(), files));
         committer.commit_proposal(&mut Change { lake, commit_id, entry }).await?;
     }

@@ -6,7 +6,6 @@
 
 use bytes::Bytes;
 use futures::{StreamExt, stream};
-use uuid::Uuid;
 
 use super::age::youngest_ms;
 use super::change::Change;
@@ -16,6 +15,7 @@ use crate::data::parquet_file::Merger;
 use crate::error::QueueError;
 use crate::log::entry::{LiveFile, commit_of_compaction};
 use crate::log::lake::Lake;
+use crate::random;
 use crate::table::commit::Committer;
 
 /// Larger files aren't merged.
@@ -48,7 +48,7 @@ pub(super) async fn compact(
         group.sort_by_key(|file: &&LiveFile| file.origin.map(|origin| (origin.by, origin.first_seq)));
         match merge(lake, columns, &group).await? {
             Ok((merged, rows)) => {
-                let commit_id = Uuid::new_v4();
+                let commit_id = random::id();
                 let entry = Bytes::from(commit_of_compaction(
                     commit_id,
                     lake.store().now_ms(),
@@ -105,7 +105,7 @@ async fn merge(
         Err(problem) => return Ok(Err(problem)),
     };
     let merged = LiveFile {
-        path: format!("part-{}.parquet", Uuid::new_v4()),
+        path: format!("part-{}.parquet", random::id()),
         size: body.len() as u64,
         committed_ms: youngest_ms(lake, files).await?,
         origin: None,

@@ -109,6 +109,7 @@ pub async fn maintain(lake: &Lake, options: &RetentionOptions) -> Result<Maintai
         error => lake.cannot("maintain", error.to_string()),
     })?;
     let maintained = tokio::select! {
+        biased;
         maintained = lake.store().unless_full(round(lake, options)) => match maintained {
             Some(maintained) => maintained,
             None => make_room(lake, &opened, options).await.and_then(Err),

@@ -8,8 +8,8 @@ use arrow_array::{Array, MapArray, RecordBatch};
 use bytes::Bytes;
 use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::{ArrowReaderOptions, ParquetRecordBatchReaderBuilder};
-use tokio::task::spawn_blocking;
 
+use crate::blocking::spawn_blocking;
 use crate::error::QueueError;
 use crate::log::entry::{LiveFile, origin_of_tags};
 use crate::log::lake::{Lake, checkpoint_name};

@@ -4,6 +4,11 @@ use object_store::ObjectStoreExt;
 use serde_json::Value;
 
 use super::*;
+use crate::log::entry::{Txn, commit_of_nothing, push_transactions};
+use crate::table::commit::Committer;
+
+/// In the key of a subscription's registration.
+const REGISTRATION: &str = "00000000-0000-";
 
 /// Runs a history with each type of subscription, and with several clocks and kinds of producers.
 fn each(history: impl AsyncFn(&mut World) + Copy) {
@@ -18,11 +23,33 @@ impl World {
         sleep(15 * SECOND).await;
     }
 
+    /// Has a subscription acknowledge some messages, and leaves it with others that are old enough to expire.
+    async fn leave_a_backlog(&mut self) {
+        self.stream().await;
+        self.kill(Role::Consumer, usize::MAX);
+        self.produce(Frozen::No).await;
+        sleep(10 * SECOND).await;
+        self.round(true).await;
+        advance(2 * RETENTION).await;
+    }
+
+    /// Does a round of retention.
+    async fn round(&mut self, keep_unacknowledged: bool) {
+        self.maintain_keeping(Frozen::No, keep_unacknowledged).await;
+        sleep(2 * SECOND).await;
+        self.collect();
+    }
+
+    fn versions(&self) -> Vec<u64> {
+        let version = |key: &String| key.strip_prefix("t/_delta_log/")?.strip_suffix(".json")?.parse().ok();
+        self.bucket.lock().objects.keys().filter_map(version).collect()
+    }
+
     /// Ends the consumers, and returns their objects as subscription state 1 has them.
     fn state_without_its_table(&mut self) -> store::Objects {
         self.kill(Role::Consumer, usize::MAX);
         let mut objects = self.bucket.lock().objects.clone();
-        objects.retain(|key, _| key.starts_with("t/_s3mq/subscriptions/"));
+        objects.retain(|key, _| key.starts_with("t/_s3mq/subscriptions/") && !key.contains(REGISTRATION));
         for object in objects.values_mut() {
             let mut record: Value = serde_json::from_slice(&object.body).unwrap();
             record["state"].as_object_mut().unwrap().remove("table").unwrap();
@@ -148,6 +175,7 @@ fn a_full_bucket_is_emptied() {
             .unwrap();
         world.bucket.lock().outage = Some(full);
         world.maintain(Frozen::No).await;
+        sleep(SECOND).await;
         assert!(
             world.lake.store().objects().head(&world.lake.entry_key(0)).await.is_err(),
             "the log is cleaned"
@@ -196,9 +224,213 @@ fn frozen_producers_do_not_take_each_others_late_commits_for_the_log() {
     each(async |world| {
         for _ in 0..3 {
             world.produce(Frozen::No).await;
-            world.processes.last().unwrap().connection.frozen.send_replace(Frozen::BeforeACommit);
+            world.processes.last().unwrap().connection.freeze(Frozen::BeforeACommit);
         }
         sleep(3 * SECOND).await;
         world.age().await;
     });
+}
+
+#[test]
+fn a_member_that_seems_to_be_missing_keeps_its_slots() {
+    each(async |world| {
+        world.consume().await;
+        world.consume().await;
+        sleep(5 * SECOND).await;
+        world.produce_batches(Frozen::No, 12, SECOND).await;
+        sleep(5 * SECOND).await;
+        world.bucket.lock().unlisted = ("/members/", 3);
+        sleep(3 * SECOND).await;
+        world.bucket.lock().not_found = ("/members/", 3);
+        sleep(8 * SECOND).await;
+        world.collect();
+    });
+}
+
+#[test]
+fn retention_keeps_the_backlog_of_a_subscription_that_is_never_listed() {
+    each(async |world| {
+        world.leave_a_backlog().await;
+        world.bucket.lock().unlisted = ("cursor.json", 99);
+        world.round(true).await;
+        assert!(world.bucket.lock().unlisted.1 < 99);
+    });
+}
+
+#[test]
+fn retention_finds_a_subscription_of_an_earlier_release_that_seems_to_be_missing() {
+    each(async |world| {
+        world.leave_a_backlog().await;
+        world.bucket.lock().objects.retain(|key, _| !key.contains(REGISTRATION));
+        world.maintain_keeping(Frozen::Now, true).await;
+        world.bucket.lock().unlisted = ("/subscriptions/", 4);
+        world.bucket.lock().not_found = ("cursor.json", 3);
+        world.thaw().await;
+        sleep(2 * SECOND).await;
+        assert!(world.bucket.lock().objects.keys().any(|key| key.contains(REGISTRATION)));
+    });
+}
+
+#[test]
+fn log_cleanup_leaves_no_entry_behind_that_a_listing_lacks() {
+    for lacking in ["00000.json", "00002.json"] {
+        each(async |world| {
+            world.produce_batches(Frozen::No, 4, SECOND).await;
+            sleep(8 * SECOND).await;
+            world.round(false).await;
+            advance(2 * RETENTION).await;
+            world.bucket.lock().unlisted = (lacking, 99);
+            world.round(false).await;
+            let versions = world.versions();
+            assert!(versions[0] >= 5 && versions.is_sorted_by(|a, b| a + 1 == *b), "{versions:?}");
+        });
+    }
+}
+
+#[test]
+fn clean_finds_the_lock_of_a_bench_that_a_listing_lacks() {
+    each(async |world| {
+        let place = |prefix: &str| Lake::new(world.lake.store(), prefix.parse().unwrap()).unwrap();
+        mark_directory(&place("all/bench/1000")).await.unwrap();
+        let _running = lock_prefix(&place("all/bench"), "a bench").await.unwrap();
+        world.bucket.lock().unlisted = ("all/bench/.s3mq-bench.lock", 99);
+        world.bucket.lock().not_found = ("all/bench/.s3mq-bench.lock", 1);
+        let error = lock_out_benches(&place("all"), true, "clean").await.unwrap_err();
+        assert!(error.to_string().contains("held by a bench"), "{error}");
+    });
+}
+
+#[test]
+fn expired_versions_without_messages_are_no_loss() {
+    each(async |world| {
+        world.produce_batches(Frozen::No, 3, SECOND).await;
+        sleep(8 * SECOND).await;
+        // It closes with the last message, before it has seen the end of the stream.
+        let options = SubscriptionOptions {
+            subscription_type: world.subscription_type,
+            ..SubscriptionOptions::default()
+        };
+        let mut subscription = Subscription::open(&world.lake, name(), options.clone()).await.unwrap();
+        while subscription.acknowledged_messages() < 9 {
+            let Delivery::Messages(messages) = subscription.receive(9).await.unwrap() else { continue };
+            subscription.ack(&messages);
+        }
+        subscription.close().await.unwrap();
+        world.bucket.lock().ledger.acknowledged.extend(0..9);
+        for _ in 0..4 {
+            world.round(false).await;
+            advance(8 * RETENTION).await;
+        }
+        assert!(world.versions()[0] > 4, "{:?}", world.versions());
+        world.produce_batches(Frozen::No, 1, SECOND).await;
+        let mut subscription = Subscription::open(&world.lake, name(), options).await.unwrap();
+        let next = subscription.receive(9).await.unwrap();
+        assert!(
+            matches!(&next, Delivery::Messages(next) if next.iter().next() == Some(b"<<<9>>>")),
+            "{next:?}"
+        );
+        subscription.close().await.unwrap();
+    });
+}
+
+#[test]
+fn a_commit_that_strays_into_the_next_table_leaves_it_whole() {
+    each(async |world| {
+        world.produce_batches(Frozen::No, 7, SECOND).await;
+        sleep(5 * SECOND).await;
+        world.freeze(Role::Producer, Frozen::BeforeACommit, 1);
+        sleep(3 * SECOND).await;
+        world.clean().await;
+        world.produce_batches(Frozen::No, 1, SECOND).await;
+        sleep(5 * SECOND).await;
+        world.thaw().await;
+        let versions = world.versions();
+        assert!(world.bucket.lock().ledger.has_strayed && versions.len() > 5, "{versions:?}");
+        assert_eq!(versions, Vec::from_iter(0..versions.len() as u64));
+        let mut consumer = Consumer::open(&world.lake, ConsumerOptions::default()).await.unwrap();
+        consumer.ask();
+        while let Some(received) = consumer.next_or_nothing().await.unwrap() {
+            assert!(!matches!(received, Received::Lost(_)), "{received:?}");
+        }
+        world.produce(Frozen::No).await;
+    });
+}
+
+#[test]
+fn a_commit_that_strays_far_beyond_the_end_of_the_next_table_is_taken_back() {
+    simulate(0, async |world| {
+        let (connection, frozen) = table(&world.bucket).await;
+        let frozen = frozen.bound();
+        frozen.found_table("of a deleted table", true, 0).unwrap();
+        let mut old = Committer::after(frozen, 5_000, Instant::now());
+        connection.freeze(Frozen::BeforeACommit);
+        let id = crate::random::id();
+        let commit = tokio::spawn(async move { old.commit(commit_of_nothing(id, 0).into(), id).await });
+        world.produce_batches(Frozen::No, 1, SECOND).await;
+        sleep(5 * SECOND).await;
+        connection.freeze(Frozen::No);
+        assert!(matches!(commit.await.unwrap(), Err(QueueError::MadeAnew { .. })));
+        assert!(world.bucket.lock().ledger.has_strayed);
+        assert_eq!(world.versions(), [0, 1, 2]);
+    })
+    .unwrap();
+}
+
+#[test]
+fn a_cleanup_between_the_look_of_a_thawed_producer_and_its_commit_is_noticed() {
+    each(async |world| {
+        world.produce_batches(Frozen::No, 2, SECOND).await;
+        sleep(SECOND / 2).await;
+        world.freeze(Role::Producer, Frozen::Now, 1);
+        world.produce_batches(Frozen::No, 3, SECOND).await;
+        sleep(8 * SECOND).await;
+        world.round(false).await;
+        advance(2 * RETENTION).await;
+        world.freeze(Role::Producer, Frozen::BeforeACommit, 1);
+        sleep(SECOND / 2).await;
+        world.maintain_keeping(Frozen::No, false).await;
+        sleep(SECOND / 2).await;
+    });
+}
+
+#[test]
+fn a_member_adds_no_dead_letter_that_an_earlier_owner_of_the_slot_has_added() {
+    each(async |world| {
+        if !world.subscription_type.has_members() {
+            return;
+        }
+        world.consume().await;
+        world.produce_batches(Frozen::No, 1, SECOND).await;
+        sleep(8 * SECOND).await;
+        // Message 12 will be the first of version 6. The consumer passes this commit when it adds message 6.
+        let table = world.bucket.lock().ledger.table.clone().unwrap();
+        let (id, app_id) = (crate::random::id(), format!("s/{table}/6.0.0"));
+        let mut entry = commit_of_nothing(id, 0);
+        push_transactions(&mut entry, &[Txn { app_id, version: 1 }]);
+        let dead_letters = Lake::new(world.lake.store(), "t-dead-letter".parse().unwrap()).unwrap();
+        Committer::after(dead_letters, 1, Instant::now()).commit(entry.into(), id).await.unwrap();
+        world.bucket.lock().ledger.dead_letters.insert(12);
+        world.produce_batches(Frozen::No, 4, 2 * SECOND).await;
+        sleep(15 * SECOND).await;
+    });
+}
+
+#[test]
+fn a_backlog_that_is_longer_than_the_window_comes_whole_through_trouble() {
+    for seed in 0..4 {
+        simulate(seed, async |world| {
+            world.consume().await;
+            world.kill(Role::Consumer, 1);
+            world.produce_batches(Frozen::No, 1_200, SECOND / 100).await;
+            world.until("the producer to end", |world| world.processes.is_empty()).await;
+            assert!(world.versions().len() > 1_100);
+            world.bucket.lock().is_a_cluster = true;
+            world.consume().await;
+            world.consume().await;
+            world.until("some messages", |world| !world.bucket.lock().ledger.acknowledged.is_empty()).await;
+            world.outage().await;
+            world.kill(Role::Consumer, 1);
+        })
+        .unwrap();
+    }
 }

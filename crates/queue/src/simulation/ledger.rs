@@ -2,6 +2,7 @@
 //! `<<<NUMBER>>>`, which stands as that in its data file.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use serde_json::Value;
 
@@ -26,6 +27,12 @@ pub(super) struct Ledger {
     added: BTreeMap<String, u64>,
     /// Entries that were written into a cleaned part of the log, until their writers take them back.
     pub late: BTreeSet<String>,
+    /// Entries that writers of a deleted table have put into this one's log.
+    strays: BTreeSet<String>,
+    /// Whether there was one, so that a process may have met a gap.
+    pub has_strayed: bool,
+    /// Whether anything has happened after which acknowledged messages may come again.
+    pub may_redeliver: bool,
     /// A new subscription delivers all messages again.
     pub was_subscription_deleted: bool,
 }
@@ -54,16 +61,25 @@ impl Ledger {
 
     pub(super) fn forget_table(&mut self) {
         (self.table, self.committed, self.live, self.added, self.late, self.is_kept) = Default::default();
+        (self.strays, self.has_strayed) = Default::default();
     }
 
     pub(super) fn written(&mut self, objects: &Objects, key: &str, body: &[u8], now_ms: i64) {
         let Some((table, version)) = entry(key) else { return };
-        let mut later = objects.range(key.to_owned()..).filter_map(|(key, _)| entry(key));
+        let actions: Vec<Value> =
+            serde_json::Deserializer::from_slice(body).into_iter().map(Result::unwrap).collect();
+        let named = actions[0]["commitInfo"]["s3mq.tableId"].as_str();
+        if table == "t" && named.zip(self.table.as_deref()).is_some_and(|(named, id)| named != id) {
+            self.has_strayed |= self.strays.insert(key.to_owned());
+            return;
+        }
+        let later = objects.range(key.to_owned()..).filter(|(key, _)| !self.strays.contains(*key));
+        let mut later = later.filter_map(|(key, _)| entry(key));
         if self.table.is_some() && later.next().is_some_and(|(same, _)| same == table) {
             self.late.insert(key.to_owned());
             return;
         }
-        for action in serde_json::Deserializer::from_slice(body).into_iter::<Value>().map(Result::unwrap) {
+        for action in actions {
             let file = |kind: &str| {
                 Some((
                     format!("{table}/{}", action[kind]["path"].as_str()?),
@@ -105,7 +121,8 @@ impl Ledger {
     pub(super) fn deleted(&mut self, key: &str, age_ms: i64) {
         let is_needed = self.live.contains_key(key) || self.added.contains_key(key);
         self.require(!is_needed, || format!("{key} is deleted while the table or its log has it"));
-        if let Some(("t", version)) = entry(key).filter(|_| self.table.is_some() && !self.late.remove(key)) {
+        let is_of_the_table = self.table.is_some() && !self.late.remove(key) && !self.strays.remove(key);
+        if let Some(("t", version)) = entry(key).filter(|_| is_of_the_table) {
             self.require_old(key, age_ms);
             self.added.retain(|_, added| *added != version);
             let messages = self.committed.iter().filter(|(_, added)| **added == version && !self.is_kept);
@@ -118,6 +135,29 @@ impl Ledger {
         self.require(age_ms + 2_000 >= RETENTION.as_millis() as i64, || {
             format!("{key} expires after {age_ms} ms")
         });
+    }
+
+    pub(super) fn acknowledge(&mut self, number: u64) {
+        let is_new = self.acknowledged.insert(number);
+        self.require(is_new || self.may_redeliver, || {
+            format!("message {number} comes twice, and nobody has failed")
+        });
+    }
+
+    /// A consumer of the table with this id has reported versions as lost.
+    pub(super) fn called_lost(&mut self, table: Option<&str>, versions: &RangeInclusive<u64>) {
+        let is_true = self.committed.values().any(|version| versions.contains(version));
+        let is_excused = table != self.table.as_deref() || self.has_strayed;
+        self.require(is_true || is_excused, || {
+            format!("versions {versions:?} are called lost, and had no message")
+        });
+    }
+
+    /// Whether a stray entry is beyond the end of the log, because its writer was killed.
+    pub(super) fn has_gap(&self, objects: &Objects) -> bool {
+        let follows =
+            |(_, version): (_, u64)| objects.contains_key(&format!("t/_delta_log/{:020}.json", version - 1));
+        !self.strays.iter().filter_map(|key| entry(key)).all(follows)
     }
 
     /// Committed messages that are nowhere.

@@ -1,10 +1,12 @@
 //! The whole queue in one thread on a paused clock: producers, a subscription, retention and `clean`, while processes freeze
-//! and die, the store fails, and clocks disagree. A seed decides what happens and when. Ids and the jitter of retries stay
-//! random, so a seed that failed may need a few runs to fail again.
+//! and die, the store fails, and clocks disagree. A seed decides what happens and when, and gives the same
+//! requests every time. Any change of the queue's requests changes what a seed does, so a race that one has found is kept as
+//! a history in `cases`, and not as its number.
 //!
 //! `S3MQ_SIMULATION_SEEDS=FIRST..END` chooses the seeds.
 
 mod cases;
+mod determinism;
 mod ledger;
 mod store;
 
@@ -19,6 +21,7 @@ use rand::{Rng, SeedableRng};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, advance, sleep, timeout};
 
+pub(crate) use self::determinism::{block, draw, is_running};
 use self::store::{Bucket, Connection, Frozen, connect};
 use crate::SubscriptionType::{Exclusive, Failover, KeyShared, Shared};
 use crate::*;
@@ -26,17 +29,8 @@ use crate::*;
 const SECOND: Duration = Duration::from_secs(1);
 const RETENTION: Duration = Duration::from_secs(60);
 const STEPS: usize = 16;
-/// Seeds of every run: a cleanup while a thawed producer catches up, and a slot that moves among its dead letters.
-const RARE_RACES: [u64; 2] = [4670, 5006];
 /// How far the clock of the store or of a producer may be from that of the other hosts.
 const SKEWS_MS: [i64; 3] = [-360_000, 0, 360_000];
-
-/// Keeps a paused clock from moving on until the sender is dropped, for work on a thread that tokio doesn't know.
-pub(crate) fn hold_the_clock() -> std::sync::mpsc::Sender<()> {
-    let (held, released) = std::sync::mpsc::channel();
-    tokio::task::spawn_blocking(move || released.recv());
-    held
-}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Role {
@@ -82,7 +76,7 @@ impl World {
         self.history.push(format!("start {role:?}, frozen: {frozen:?}"));
         let (connection, lake) = table(&self.bucket).await;
         let lacks_a_table = role == Role::Maintainer && self.bucket.lock().ledger.table.is_none();
-        connection.frozen.send_replace(frozen);
+        connection.freeze(frozen);
         let lake = lake.bound();
         let run = run(lake.clone());
         let task = tokio::spawn(async move { run.await.map_err(|error| error.to_string()) });
@@ -97,12 +91,18 @@ impl World {
     }
 
     async fn produce(&mut self, frozen: Frozen) {
-        let numbers = self.next_message..self.next_message + 3 * self.random.random_range(1..8);
+        let batches = self.random.random_range(1..8);
+        self.produce_batches(frozen, batches, SECOND).await;
+    }
+
+    /// Starts a producer of so many batches of three messages.
+    async fn produce_batches(&mut self, frozen: Frozen, batches: u64, pause: Duration) {
+        let numbers = self.next_message..self.next_message + 3 * batches;
         self.next_message = numbers.end;
         let wall_us = s3mq_clock::wall_us() + 1_000 * SKEWS_MS.choose(&mut self.random).unwrap();
         let options = ProducerOptions {
             anchor: format!("{wall_us}:{}:host", s3mq_clock::monotonic_ns()).parse().unwrap(),
-            group_commit: self.random.random_bool(0.5).then_some(SECOND),
+            group_commit: self.random.random_bool(0.5).then_some(pause),
             columns: vec![OptionalColumn::Key],
             checkpoint_interval: if self.random.random_bool(0.2) { 5 } else { 0 },
             ..ProducerOptions::default()
@@ -117,7 +117,7 @@ impl World {
                     batch.push_key(number % 7);
                 }
                 producer.append(batch).await?;
-                sleep(SECOND).await;
+                sleep(pause).await;
             }
             producer.finish().await?;
             let ledger = &mut bucket.lock().ledger;
@@ -154,12 +154,19 @@ impl World {
                 opened => opened?,
             };
             loop {
-                let Delivery::Messages(one) = subscription.receive(1).await? else { continue };
+                let one = match subscription.receive(1).await? {
+                    Delivery::Messages(one) => one,
+                    Delivery::Removed(versions) => {
+                        bucket.lock().ledger.called_lost(lake.table_id(), &versions);
+                        continue;
+                    }
+                    Delivery::Lost(_) | Delivery::End(_) => continue,
+                };
                 let numbers = ledger::messages_in(one.iter().next().unwrap());
                 if numbers.iter().any(|number| number % 6 == 0) {
                     subscription.nack(one);
                 } else {
-                    bucket.lock().ledger.acknowledged.extend(numbers);
+                    numbers.into_iter().for_each(|number| bucket.lock().ledger.acknowledge(number));
                     subscription.ack(&one);
                 }
             }
@@ -168,6 +175,11 @@ impl World {
     }
 
     async fn maintain(&mut self, frozen: Frozen) {
+        let keep_unacknowledged = self.random.random_bool(0.5);
+        self.maintain_keeping(frozen, keep_unacknowledged).await;
+    }
+
+    async fn maintain_keeping(&mut self, frozen: Frozen, keep_unacknowledged: bool) {
         if self.running(Role::Maintainer).next().is_some() {
             return;
         }
@@ -176,7 +188,7 @@ impl World {
             deleted_file_retention: RetentionOptions::MIN_DELETED_FILE_RETENTION,
             compact: self.random.random_bool(0.3),
             files_a_commit: 3,
-            keep_unacknowledged: self.random.random_bool(0.5),
+            keep_unacknowledged,
             clear_append_only: false,
         };
         let is_kept = options.keep_unacknowledged
@@ -194,8 +206,9 @@ impl World {
 
     fn freeze(&mut self, role: Role, how: Frozen, count: usize) {
         self.history.push(format!("freeze {} {role:?}: {how:?}", if count == 1 { "a" } else { "each" }));
+        self.bucket.lock().ledger.may_redeliver |= role == Role::Consumer;
         for process in self.running(role).take(count) {
-            process.connection.frozen.send_replace(how);
+            process.connection.freeze(how);
             process.may_fail = true;
         }
     }
@@ -211,13 +224,14 @@ impl World {
 
     async fn thaw(&mut self) {
         self.history.push("thaw".to_owned());
-        self.processes.iter().for_each(|process| _ = process.connection.frozen.send_replace(Frozen::No));
+        self.processes.iter().for_each(|process| process.connection.freeze(Frozen::No));
         sleep(SECOND).await;
     }
 
     /// Notes something after which any process may fail.
     fn upset(&mut self, what: &str) {
         self.history.push(what.to_owned());
+        self.bucket.lock().ledger.may_redeliver = true;
         self.processes.iter_mut().for_each(|process| process.may_fail = true);
     }
 
@@ -283,7 +297,7 @@ impl World {
             let Err(error) = process.task.now_or_never().unwrap().unwrap() else { continue };
             self.history.push(format!("{:?} ends: {error}", process.role));
             let ledger = &mut self.bucket.lock().ledger;
-            let is_excused = process.may_fail || ledger.table.is_none();
+            let is_excused = process.may_fail || ledger.table.is_none() || ledger.has_strayed;
             // Whatever else has happened, nobody may take a table that is there for deleted.
             let is_excused = is_excused
                 && !(error.contains("made anew") && process.lake.table_id() == ledger.table.as_deref());
@@ -296,7 +310,7 @@ impl World {
         let how = *[Frozen::BeforeAPut, Frozen::BeforeACommit, Frozen::AfterAPut, Frozen::Now]
             .choose(&mut self.random)
             .unwrap();
-        match self.random.random_range(0..22) {
+        match self.random.random_range(0..23) {
             0..5 => self.produce(Frozen::No).await,
             5..9 => self.consume().await,
             9..12 => self.freeze(role, how, 1),
@@ -308,6 +322,8 @@ impl World {
             17 => self.maintain(how).await,
             18 => self.age().await,
             19 => self.delete_subscription(how).await,
+            // A backlog, for a consumer that comes later or is frozen.
+            20 => self.produce_batches(Frozen::No, 30, SECOND / 100).await,
             _ => self.clean().await,
         }
         sleep(SECOND * self.random.random_range(0..15) / 10).await;
@@ -316,6 +332,7 @@ impl World {
 
     /// Lets all producers end, has a new consumer take the rest, and cleans up.
     async fn end(&mut self) {
+        self.bucket.lock().unlisted.1 = 0;
         self.thaw().await;
         self.until("producers and retention to end", |world| {
             world.processes.iter().all(|process| process.role == Role::Consumer)
@@ -323,7 +340,11 @@ impl World {
         .await;
         self.kill(Role::Consumer, usize::MAX);
         self.consume().await;
-        self.until("all messages to come", |world| world.bucket.lock().ledger.missing().is_empty()).await;
+        self.until("all messages to come, or a gap to be reported", |world| {
+            let Bucket { objects, ledger, .. } = &*world.bucket.lock();
+            ledger.missing().is_empty() || (ledger.has_gap(objects) && world.processes.is_empty())
+        })
+        .await;
         self.kill(Role::Consumer, usize::MAX);
         self.clean().await;
         let Bucket { objects, ledger, .. } = &mut *self.bucket.lock();
@@ -345,16 +366,12 @@ impl World {
     }
 }
 
-/// Runs a history. Returns how many messages were acknowledged or dead letters, or what went wrong.
-fn simulate(seed: u64, history: impl AsyncFn(&mut World)) -> Result<usize, String> {
-    let follow = s3mq_clock::follow_tokio();
-    follow();
-    let mut builder = tokio::runtime::Builder::new_current_thread();
-    let runtime = builder.enable_time().start_paused(true).on_thread_start(follow).build().unwrap();
-    runtime.block_on(in_a_new_world(seed, history))
+/// Runs a history. Returns the store as it is in the end, or what went wrong.
+fn simulate(seed: u64, history: impl AsyncFn(&mut World)) -> Result<Bucket, String> {
+    determinism::run(seed, in_a_new_world(seed, history))
 }
 
-async fn in_a_new_world(seed: u64, history: impl AsyncFn(&mut World)) -> Result<usize, String> {
+async fn in_a_new_world(seed: u64, history: impl AsyncFn(&mut World)) -> Result<Bucket, String> {
     let (mut random, bucket) = (SmallRng::seed_from_u64(seed), Arc::<Mutex<Bucket>>::default());
     bucket.lock().ahead_ms = *SKEWS_MS.choose(&mut random).unwrap();
     let subscription_type = [Exclusive, Failover, Shared, KeyShared][seed as usize % 4];
@@ -373,13 +390,20 @@ async fn in_a_new_world(seed: u64, history: impl AsyncFn(&mut World)) -> Result<
         world.end().await;
     };
     let has_ended = timeout(20_000 * SECOND, run).await.is_ok();
-    let ledger = &mut world.bucket.lock().ledger;
-    ledger.require(has_ended, || "it hangs".to_owned());
-    match ledger.problems.first() {
-        None => Ok(ledger.acknowledged.union(&ledger.dead_letters).count()),
+    let mut bucket = std::mem::take(&mut *world.bucket.lock());
+    bucket.ledger.require(has_ended, || "it hangs".to_owned());
+    match bucket.ledger.problems.first() {
+        None => Ok(bucket),
         Some(problem) => {
             Err(format!("seed {seed} ({subscription_type}): {problem}\n    {}", world.history.join("\n    ")))
         }
+    }
+}
+
+async fn at_random(world: &mut World) {
+    world.bucket.lock().is_a_cluster = world.random.random_bool(0.5);
+    for _ in 0..STEPS {
+        world.step().await;
     }
 }
 
@@ -388,17 +412,22 @@ fn nothing_is_lost_while_tables_stores_and_processes_come_and_go() {
     let seeds = std::env::var("S3MQ_SIMULATION_SEEDS").unwrap_or_else(|_| "0..20".to_owned());
     let (first, end) = seeds.split_once("..").expect("S3MQ_SIMULATION_SEEDS is FIRST..END");
     let (mut messages, mut failures) = (0, Vec::new());
-    for seed in (first.parse::<u64>().unwrap()..end.parse().unwrap()).chain(RARE_RACES) {
-        let steps = async |world: &mut World| {
-            for _ in 0..STEPS {
-                world.step().await;
-            }
-        };
-        match simulate(seed, steps) {
-            Ok(count) => messages += count,
+    for seed in first.parse::<u64>().unwrap()..end.parse().unwrap() {
+        match simulate(seed, at_random) {
+            Ok(Bucket { ledger, .. }) => messages += ledger.acknowledged.union(&ledger.dead_letters).count(),
             Err(failure) => failures.push(failure),
         }
     }
     println!("seeds {seeds}: {messages} messages, {} seeds failed", failures.len());
     assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+#[test]
+fn a_seed_gives_the_same_requests_every_time() {
+    for seed in 20..32 {
+        let [first, second] = [(); 2].map(|()| simulate(seed, at_random).unwrap().requests);
+        assert!(first.len() > 100, "seed {seed}: {first:?}");
+        assert_eq!(first.iter().zip(&second).find(|(first, second)| first != second), None, "seed {seed}");
+        assert_eq!(first.len(), second.len(), "seed {seed}");
+    }
 }

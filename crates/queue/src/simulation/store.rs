@@ -1,5 +1,6 @@
-//! An S3 store in memory, at the level of HTTP, with the traits of older MinIO: `If-Match` on a missing key creates it. Each
-//! simulated process has a connection, by which it is frozen or killed.
+//! An S3 store in memory, at the level of HTTP, with the traits of older MinIO: `If-Match` on a missing key creates it, and a
+//! key that is being overwritten may seem to be missing. Each simulated process has a connection, by which it is frozen or
+//! killed.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, LazyLock, Weak};
@@ -8,13 +9,16 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use http::request::Parts;
 use http::{Method, Response};
 use http_body_util::BodyExt;
 use object_store::client::{HttpClient, HttpError, HttpRequest, HttpResponse, HttpService};
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::Notify;
+use twox_hash::XxHash64;
 
 use super::ledger::Ledger;
+use crate::random;
 use crate::storage::{Config, Store};
 
 #[derive(Clone, Debug)]
@@ -22,6 +26,7 @@ pub(super) struct Object {
     pub body: Bytes,
     pub written_ms: i64,
     e_tag: String,
+    is_overwritten: bool,
 }
 
 pub(super) type Objects = BTreeMap<String, Object>;
@@ -34,6 +39,18 @@ pub(super) struct Bucket {
     pub ahead_ms: i64,
     /// The status and code of an outage, and whether it is of writes alone.
     pub outage: Option<(u16, &'static str, bool)>,
+    /// Whether keys that were just overwritten are left out of some listings, and now and then not found.
+    pub is_a_cluster: bool,
+    /// So many listings lack the keys that contain this text.
+    pub unlisted: (&'static str, u32),
+    /// So many GETs don't find the keys that contain this text.
+    pub not_found: (&'static str, u32),
+    /// Whether a PUT is applied a while after its condition was checked.
+    pub is_racy: bool,
+    /// The requests so far. The kernel's reads are left out: it sends them ahead, and drops those that it doesn't need.
+    pub requests: Vec<String>,
+    connections: usize,
+    last_not_found_ms: i64,
     now_ms: i64,
     writes: u64,
 }
@@ -53,7 +70,9 @@ pub(super) enum Frozen {
 
 #[derive(Debug)]
 pub(super) struct Connection {
-    pub frozen: watch::Sender<Frozen>,
+    number: usize,
+    frozen: Mutex<Frozen>,
+    changed: Notify,
     bucket: Arc<Mutex<Bucket>>,
     thread: ThreadId,
 }
@@ -69,8 +88,14 @@ fn client(config: &Config) -> Option<HttpClient> {
 
 pub(super) async fn connect(bucket: &Arc<Mutex<Bucket>>) -> (Arc<Connection>, Store) {
     crate::storage::SIMULATED.get_or_init(|| client);
-    let (frozen, thread) = (watch::Sender::new(Frozen::No), std::thread::current().id());
-    let connection = Arc::new(Connection { frozen, bucket: bucket.clone(), thread });
+    bucket.lock().connections += 1;
+    let connection = Arc::new(Connection {
+        number: bucket.lock().connections,
+        frozen: Mutex::new(Frozen::No),
+        changed: Notify::new(),
+        bucket: bucket.clone(),
+        thread: std::thread::current().id(),
+    });
     let host = format!("{}.simulated.invalid", uuid::Uuid::new_v4());
     CONNECTIONS.lock().retain(|_, connection| connection.strong_count() > 0);
     CONNECTIONS.lock().insert(host.clone(), Arc::downgrade(&connection));
@@ -87,31 +112,44 @@ struct Service(Option<Arc<Connection>>);
 impl HttpService for Service {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let Some(connection) = &self.0 else { return Ok(refusal(403, "AccessDenied")) };
-        let (request, body) = request.into_parts();
+        let (mut request, body) = request.into_parts();
         let (body, bucket) = (body.collect().await?.to_bytes(), &connection.bucket);
         if std::thread::current().id() != connection.thread {
             // delta-rs's kernel has threads of its own. The clock stands still while they work, so they can't wait.
-            return Ok(bucket.lock().serve(&request, body));
+            let mut bucket = bucket.lock();
+            if request.method == Method::PUT {
+                bucket.requests.push(format!("kernel: PUT {}", request.uri.path()));
+            }
+            return Ok(bucket.serve(&request, body, false));
         }
         let (is_put, table) = (request.method == Method::PUT, bucket.lock().ledger.table.clone());
         tokio::time::sleep(Duration::from_millis(1)).await;
         let is_commit = is_put && request.uri.path().contains("/_delta_log/");
         connection.pass(is_put.then_some(Frozen::BeforeAPut)).await;
         connection.pass(is_commit.then_some(Frozen::BeforeACommit)).await;
+        if is_put && bucket.lock().is_racy && !bucket.lock().refuses(&request) {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+            request.headers.clear();
+        }
         let mut answer = {
             let mut bucket = bucket.lock();
             bucket.now_ms = s3mq_clock::wall_us() / 1_000 + bucket.ahead_ms;
-            // No condition can keep a write to the log that is on its way from the next table (docs/deleting.md).
+            let (number, hash) = (connection.number, XxHash64::oneshot(0, &body));
+            let target = request.uri.path_and_query().unwrap();
+            let line =
+                format!("{} ms, process {number}: {} {target} {hash:x}", bucket.now_ms, request.method);
+            bucket.requests.push(line);
+            // No condition can keep a deletion that is on its way from the next table, nor a first entry from what is left of
+            // the last (docs/deleting.md).
             let (path, now) = (request.uri.path(), &bucket.ledger.table);
-            let is_to_the_log = request.method == Method::POST || (is_commit && path.starts_with("/s3mq/t/"));
-            let is_late = match path.ends_with(&format!("{:020}.json", 0)) {
+            let is_late = match is_put && path == format!("/s3mq/t/_delta_log/{:020}.json", 0) {
                 true => now.is_none() && bucket.objects.keys().any(|key| key.starts_with("t/_delta_log/")),
-                false => now.is_some() && table != *now,
+                false => request.method == Method::POST && now.is_some() && table != *now,
             };
             match bucket.outage {
-                _ if is_to_the_log && is_late => refusal(403, "RequestTimeTooSkewed"),
+                _ if is_late => refusal(403, "RequestTimeTooSkewed"),
                 Some((status, code, is_of_writes)) if is_put || !is_of_writes => refusal(status, code),
-                _ => bucket.serve(&request, body),
+                _ => bucket.serve(&request, body, true),
             }
         };
         answer.headers_mut().insert("date", date(bucket.lock().now_ms).parse().unwrap());
@@ -121,11 +159,18 @@ impl HttpService for Service {
 }
 
 impl Connection {
+    pub(super) fn freeze(&self, how: Frozen) {
+        *self.frozen.lock() = how;
+        self.changed.notify_waiters();
+    }
+
     async fn pass(&self, point: Option<Frozen>) {
-        if Some(*self.frozen.borrow()) == point {
-            self.frozen.send_replace(Frozen::Now);
+        if Some(*self.frozen.lock()) == point {
+            self.freeze(Frozen::Now);
         }
-        let _ = self.frozen.subscribe().wait_for(|frozen| *frozen != Frozen::Now).await;
+        while *self.frozen.lock() == Frozen::Now {
+            self.changed.notified().await;
+        }
     }
 }
 
@@ -137,15 +182,52 @@ fn date(ms: i64) -> String {
     httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_millis(ms as u64))
 }
 
+fn key_of(request: &Parts) -> &str {
+    request.uri.path().trim_start_matches("/s3mq").trim_start_matches('/')
+}
+
 impl Bucket {
-    fn serve(&mut self, request: &http::request::Parts, body: Bytes) -> HttpResponse {
-        let key = request.uri.path().trim_start_matches("/s3mq").trim_start_matches('/');
+    /// Whether the condition of a PUT doesn't hold.
+    fn refuses(&self, request: &Parts) -> bool {
+        self.objects.get(key_of(request)).is_some_and(|old| {
+            request.headers.contains_key("if-none-match")
+                || request.headers.get("if-match").is_some_and(|tag| *tag != old.e_tag)
+        })
+    }
+
+    fn seems_missing(&self, object: &Object, probability: f64) -> bool {
+        self.is_a_cluster
+            && object.is_overwritten
+            && self.now_ms - object.written_ms < 300
+            && random::fraction() < probability
+    }
+
+    /// Whether a GET is answered with 404 although the key exists. By chance, that doesn't happen twice in a row.
+    fn hides(&mut self, key: &str) -> bool {
+        let Some(object) = self.objects.get(key) else { return false };
+        if self.not_found.1 > 0 && key.contains(self.not_found.0) {
+            self.not_found.1 -= 1;
+        } else if self.now_ms - self.last_not_found_ms > 3_000 && self.seems_missing(object, 0.3) {
+            self.last_not_found_ms = self.now_ms;
+        } else {
+            return false;
+        }
+        true
+    }
+
+    fn serve(&mut self, request: &Parts, body: Bytes, has_faults: bool) -> HttpResponse {
+        let key = key_of(request);
+        if has_faults && request.method == Method::GET && self.hides(key) {
+            return refusal(404, "NoSuchKey");
+        }
         let header = |name| request.headers.get(name).map(|value| value.to_str().unwrap());
         let answer = Response::builder();
         let answer = match (request.method.as_str(), self.objects.get(key)) {
-            ("GET", _) if key.is_empty() => answer.body(self.list(request.uri.query().unwrap()).into()),
+            ("GET", _) if key.is_empty() => {
+                answer.body(self.list(request.uri.query().unwrap(), has_faults).into())
+            }
             ("GET" | "HEAD", None) => return refusal(404, "NoSuchKey"),
-            ("GET" | "HEAD", Some(Object { body, written_ms, e_tag })) => {
+            ("GET" | "HEAD", Some(Object { body, written_ms, e_tag, .. })) => {
                 let (mut answer, mut range) = (answer.header("etag", e_tag), 0..body.len());
                 if let Some((first, last)) =
                     header("range").and_then(|range| range["bytes=".len()..].split_once('-'))
@@ -159,16 +241,13 @@ impl Bucket {
                     answer.header("last-modified", date(*written_ms)).header("content-length", range.len());
                 answer.body(body.slice(range).into())
             }
-            ("PUT", Some(old))
-                if header("if-none-match").is_some()
-                    || header("if-match").is_some_and(|tag| tag != old.e_tag) =>
-            {
-                return refusal(412, "PreconditionFailed");
-            }
-            ("PUT", _) => {
+            ("PUT", _) if self.refuses(request) => return refusal(412, "PreconditionFailed"),
+            ("PUT", old) => {
+                let is_overwritten = old.is_some();
                 self.writes += 1;
                 self.ledger.written(&self.objects, key, &body, self.now_ms);
-                let object = Object { body, written_ms: self.now_ms, e_tag: self.writes.to_string() };
+                let object =
+                    Object { body, written_ms: self.now_ms, e_tag: self.writes.to_string(), is_overwritten };
                 self.objects.insert(key.to_owned(), object);
                 answer.header("etag", self.writes).body(String::new().into())
             }
@@ -188,11 +267,18 @@ impl Bucket {
         answer.unwrap()
     }
 
-    fn list(&self, query: &str) -> String {
+    fn list(&mut self, query: &str, has_faults: bool) -> String {
         let query: HashMap<_, _> = url::form_urlencoded::parse(query.as_bytes()).collect();
         let [prefix, after] = ["prefix", "start-after"].map(|name| query.get(name).map_or("", AsRef::as_ref));
         let objects = self.objects.iter().filter(|(key, _)| key.starts_with(prefix) && key.as_str() > after);
-        let contents = objects.map(|(key, Object { body, written_ms, .. })| {
+        let mut objects: Vec<_> = objects.collect();
+        if has_faults {
+            let (all, (text, times)) = (objects.len(), self.unlisted);
+            objects.retain(|(key, _)| times == 0 || !key.contains(text));
+            self.unlisted.1 -= u32::from(objects.len() < all);
+            objects.retain(|(_, object)| !self.seems_missing(object, 0.3));
+        }
+        let contents = objects.into_iter().map(|(key, Object { body, written_ms, .. })| {
             let (size, time) =
                 (body.len(), chrono::DateTime::from_timestamp_millis(*written_ms).unwrap().to_rfc3339());
             format!(

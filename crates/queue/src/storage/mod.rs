@@ -291,6 +291,7 @@ impl Store {
     ) -> Option<Result<T, E>> {
         let mut full = self.requests.full.subscribe();
         let done = tokio::select! {
+            biased;
             done = writes => done,
             _ = full.changed() => return None,
         };

@@ -67,6 +67,7 @@ impl Store {
             let (store, directory) = (self.clone(), directory.directory());
             tokio::spawn(async move {
                 tokio::select! {
+                    biased;
                     () = events.closed() => {}
                     () = store.keep_listening(&directory, &events) => {}
                 }

@@ -7,11 +7,11 @@ use std::time::Duration;
 use futures::{StreamExt, TryStreamExt, future, stream};
 use object_store::path::Path;
 use object_store::{Error, ObjectStore, ObjectStoreExt, PutMode, PutOptions, PutPayload, UpdateVersion};
-use uuid::Uuid;
 
 use super::error::StorageError;
 use super::lake_path::Prefix;
 use super::{RequestFailed, Store};
+use crate::random;
 use s3mq_clock::monotonic_ns;
 
 /// The directory below a prefix for the objects of the checks. Each run of them uses a subdirectory with a UUID as its
@@ -68,7 +68,7 @@ pub async fn preflight_for(
     }
     report("the store answers, the credentials work, the bucket is there");
 
-    let directory = prefix.child(PREFLIGHT).child(&Uuid::new_v4().to_string());
+    let directory = prefix.child(PREFLIGHT).child(&random::id().to_string());
     let keys: Vec<_> = (0..KEYS).map(|key| directory.join(&format!("object-{key}"))).collect();
     let races = if needs == Needs::Delete { RACES } else { 0 };
     let raced: Vec<_> = (0..races).map(|key| directory.join(&format!("race-{key}"))).collect();
@@ -246,9 +246,9 @@ pub(super) const STOP_GRACE: Duration = Duration::from_secs(2);
 /// Whether a PUT with `If-Match` creates an object that isn't there, as on MinIO before September 2025. Deleting an object
 /// then doesn't keep its last writer from writing it again. Fails if the object can't be deleted again.
 pub async fn if_match_creates(store: &Store, prefix: &Prefix) -> Result<bool, StorageError> {
-    let directory = prefix.child(PREFLIGHT).child(&Uuid::new_v4().to_string());
+    let directory = prefix.child(PREFLIGHT).child(&random::id().to_string());
     let key = directory.join("missing");
-    let version = UpdateVersion { e_tag: Some(format!("\"{}\"", Uuid::new_v4().simple())), version: None };
+    let version = UpdateVersion { e_tag: Some(format!("\"{}\"", random::id().simple())), version: None };
     let put =
         store.objects().put_opts(&key, PutPayload::from_static(b"x"), PutMode::Update(version).into()).await;
     cleaned_up(store, &directory, store.objects().delete(&key).await).await?;

@@ -33,6 +33,7 @@ use super::listing::listing;
 use super::observed_reads::{ObservedReads, Whole};
 use super::remedy::Remedy;
 use super::xml::ErrorBody;
+use crate::random;
 
 /// The longest pause before the first retry.
 const FIRST_BACKOFF: Duration = Duration::from_millis(10);
@@ -224,7 +225,7 @@ pub(crate) struct Backoff(pub Duration);
 impl Backoff {
     /// Pauses, and doubles the maximum of the next pause, up to `max`.
     pub(crate) async fn pause(&mut self, max: Duration) {
-        tokio::time::sleep(self.0.mul_f64(rand::random::<f64>())).await;
+        tokio::time::sleep(self.0.mul_f64(random::fraction())).await;
         self.0 = (self.0 * 2).min(max);
     }
 }

@@ -6,10 +6,10 @@ use futures::{FutureExt, StreamExt, TryStreamExt, future};
 use object_store::path::Path;
 use object_store::{Error, ObjectStore, ObjectStoreExt, PutPayload};
 use tokio::sync::mpsc;
-use uuid::Uuid;
 
 use super::preflight::{PREFLIGHT, STOP_GRACE, cleaned_up, create, left_below, refused};
 use super::{Created, Prefix, StorageError, Store};
+use crate::random;
 use s3mq_clock::{Timer, monotonic_ns};
 
 /// What can be measured.
@@ -111,13 +111,14 @@ pub async fn round_trips_of(
     body_bytes: usize,
     stop: impl Future<Output = ()>,
 ) -> Result<Option<Vec<RoundTrip>>, StorageError> {
-    let directory = prefix.child(PREFLIGHT).child(&Uuid::new_v4().to_string());
+    let directory = prefix.child(PREFLIGHT).child(&random::id().to_string());
     let stop = stop.shared();
     let given_up = async {
         stop.clone().await;
         tokio::time::sleep(STOP_GRACE).await;
     };
     let measured = tokio::select! {
+        biased;
         measured = measure(trips, store, &directory, count, body_bytes, stop.clone()) => measured.transpose(),
         () = given_up => None,
     };

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
+use futures::FutureExt;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
@@ -30,6 +31,7 @@ use crate::lease::{LeaseError, RENEWALS, Taken, Watch};
 use crate::log::entry::EndOfStream;
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
+use crate::random;
 
 /// What was read and not dispatched yet, in table order.
 #[derive(Debug)]
@@ -98,7 +100,7 @@ impl Subscription {
     ) -> Result<Self, SubscriptionError> {
         let lake = &lake.bound();
         bind(lake, &name, options.consumer.start).await?;
-        let (id, subscription_type) = (Uuid::new_v4(), options.subscription_type);
+        let (id, subscription_type) = (random::id(), options.subscription_type);
         let has_members = subscription_type.has_members();
         let (taken, has_waited) = match has_members {
             true => (take_part(lake, &name, id, &options).await?, false),
@@ -269,6 +271,7 @@ impl Subscription {
         let mut fetch_took = None;
         let is_held_up = self.is_full || self.table.is_full();
         tokio::select! {
+            biased;
             read = self.table.next(), if !self.is_full => {
                 let read = read?;
                 fetch_took = Some(self.table.fetch_took());
@@ -510,6 +513,7 @@ impl Subscription {
     /// # Errors
     /// As [`SubscriptionHandle::flush`], and if dead letters can't be added.
     pub async fn close(mut self) -> Result<(), SubscriptionError> {
+        self.pass_the_end_of_the_version();
         let shared = self.shared.clone();
         let writes = async {
             if !self.dead.is_empty() && shared.lease.is_over().is_none() {
@@ -528,6 +532,20 @@ impl Subscription {
             Ok(shared.lease.end().await?)
         };
         shared.lease.last_writes(writes).await
+    }
+
+    /// If the last delivery was the last of its version, moves the cursors beyond it. Otherwise the next consumer would
+    /// need that version, and report it as lost once it has expired.
+    fn pass_the_end_of_the_version(&mut self) {
+        if self.waiting.is_empty()
+            && let Some(Ok(Read::Followed(Followed::Version(version)))) = self.table.next().now_or_never()
+        {
+            self.waiting.push_back(Waiting::Version(version));
+        }
+        let mut slots = self.shared.slots.lock();
+        if let Some(Waiting::Version(version)) = self.waiting.front().filter(|_| !slots.has_new) {
+            slots.sent_until(Position::of_version(version + 1));
+        }
     }
 
     /// Like [`Subscription::close`], for a consumer that has seen all streams end: the next one counts ends from 0.

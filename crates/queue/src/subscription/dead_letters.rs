@@ -6,7 +6,6 @@ use std::sync::Arc;
 use arrow_array::{ArrayRef, BinaryArray, Int32Array, Int64Array, RecordBatch, StringArray, new_null_array};
 use arrow_schema::{ArrowError, DataType, Schema};
 use parquet::arrow::ArrowWriter;
-use uuid::Uuid;
 
 use super::messages::Messages;
 use crate::consume::position::Position;
@@ -17,6 +16,7 @@ use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
 use crate::produce::checkpointer::Checkpointer;
 use crate::produce::producer::ProducerOptions;
+use crate::random;
 use crate::table::checkpoint::RecentEntries;
 use crate::table::commit::Committer;
 use crate::table::create::{Column, create_if_absent};
@@ -88,7 +88,7 @@ impl DeadLetters {
             }
             if !missing.is_empty() {
                 let file = self.encode(&missing).map_err(QueueError::Batch)?;
-                let (path, size) = (format!("part-{}.parquet", Uuid::new_v4()), file.len() as u64);
+                let (path, size) = (format!("part-{}.parquet", random::id()), file.len() as u64);
                 self.lake.write_file(&path, file.into()).await?;
                 let rows = missing.iter().map(|messages| messages.len() as u64).sum();
                 match append_once(&self.lake, &mut table, self.transactions(&missing), (&path, size, rows))

@@ -11,6 +11,7 @@ use crate::data::columns::{DATA, PRODUCER, SEQ};
 use crate::error::QueueError;
 use crate::log::entry::ENGINE_INFO;
 use crate::log::lake::{Lake, Written};
+use crate::random;
 use crate::storage::{Backoff, MAX_BACKOFF};
 use s3mq_clock::wall_us;
 
@@ -41,7 +42,7 @@ pub(crate) async fn create_if_absent(
 }
 
 pub(crate) async fn create(lake: &Lake, columns: &[Column]) -> Result<(), QueueError> {
-    let commit_id = Uuid::new_v4();
+    let commit_id = random::id();
     let entry = Bytes::from(first_entry(commit_id, columns));
     let store = lake.store().clone();
     let tried = store.available_time();
@@ -75,7 +76,7 @@ fn first_entry(commit_id: Uuid, columns: &[Column]) -> String {
     let fields: Vec<_> =
         of_every_message.iter().chain(columns).map(|(name, kind)| column(name, kind)).collect();
     let schema = json!({ "type": "struct", "fields": fields });
-    let table_id = Uuid::new_v4();
+    let table_id = random::id();
     let actions = [
         json!({ "commitInfo": {
             "timestamp": now_ms,

@@ -14,11 +14,11 @@ use delta_kernel::engine::arrow_data::EngineDataArrowExt;
 use delta_kernel::schema::{DataType, MapType, StructField, StructType};
 use serde::Deserialize;
 use serde_json::{Deserializer, Value};
-use tokio::task::spawn_blocking;
 
 use super::access::deletion_vectors;
 use super::open::{Opened, snapshot};
 use super::ownership::is_data_file;
+use crate::blocking::spawn_blocking;
 use crate::error::QueueError;
 use crate::log::entry::{Add, AddLine, decode_path};
 use crate::log::kernel::engine;

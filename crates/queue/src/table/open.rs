@@ -4,12 +4,12 @@
 use std::time::Duration;
 
 use delta_kernel::{DeltaResult, Snapshot, SnapshotRef};
-use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 
 use super::access::{check_columns, is_created_by_s3mq};
 use super::create::create_if_absent;
 use super::ownership::{check_writable, refuse_while_deleting};
+use crate::blocking::spawn_blocking;
 use crate::data::columns::OptionalColumn;
 use crate::error::QueueError;
 use crate::log::entries::Entries;

@@ -10,15 +10,16 @@ use arrow_array::types::Int64Type;
 use bytes::Bytes;
 use delta_kernel::actions::LOG_TXN_SCHEMA;
 use delta_kernel::engine::arrow_data::EngineDataArrowExt;
-use tokio::task::spawn_blocking;
 use uuid::Uuid;
 
 use super::commit::{Committer, Fixed, Proposal};
 use super::open::snapshot;
+use crate::blocking::spawn_blocking;
 use crate::error::QueueError;
 use crate::log::entry::{Entry, StoredFile, Txn, commit_of_file, push_transactions};
 use crate::log::kernel::engine;
 use crate::log::lake::Lake;
+use crate::random;
 use crate::storage::one_line;
 
 /// The versions that these applications have set, as of this version of the table. Reads the log once.
@@ -64,7 +65,7 @@ pub(crate) async fn append_once(
     transactions: Vec<Txn>,
     file: (&str, u64, u64),
 ) -> Result<u64, QueueError> {
-    let commit_id = Uuid::new_v4();
+    let commit_id = random::id();
     let entry = commit_of_file(commit_id, lake.store().now_ms(), file);
     let (entry, mut last) = (Bytes::from(entry), HashMap::new());
     let mut once =

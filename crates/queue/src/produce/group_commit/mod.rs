@@ -28,6 +28,7 @@ use crate::log::announcement::{After, Announcement, table_of_announced};
 use crate::log::entry::{Entry, Origin, ProducerEpoch, StoredFile, commit_of_files};
 use crate::log::hints::Hints;
 use crate::log::lake::Lake;
+use crate::random;
 use crate::table::commit::{Committed, Committer, Proposal};
 use s3mq_clock::Anchor;
 
@@ -182,7 +183,7 @@ impl GroupCommit {
             let gathered = self.gatherer.gather(own, versions).await?;
             self.others.extend(gathered.filter(|file| is_new(file.origin)).cloned());
         }
-        (self.commit_id, self.commit_sent_us) = (Uuid::new_v4(), self.anchor.now_us());
+        (self.commit_id, self.commit_sent_us) = (random::id(), self.anchor.now_us());
         let committed = committer.commit_proposal(self).await?;
         self.files().iter().for_each(|file| self.committed(file.origin));
         self.tip.version.store(committed.version, Relaxed);

@@ -1,7 +1,7 @@
 //! Whose files a leader waits for. A file that misses the commit waits for a whole interval, so the leader waits for each
 //! producer that has had one in the last intervals. It waits only briefly for those that often have none.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::log::entry::ProducerEpoch;
@@ -16,7 +16,7 @@ const FORGOTTEN_AFTER: f64 = 100.0;
 #[derive(Debug)]
 pub(super) struct Peers {
     interval_us: f64,
-    peers: HashMap<ProducerEpoch, Peer>,
+    peers: BTreeMap<ProducerEpoch, Peer>,
     /// When the leader's own latest batch was sealed, in intervals since 1970.
     round: f64,
 }
@@ -50,7 +50,7 @@ impl Peer {
 
 impl Peers {
     pub(super) fn new(interval: Duration) -> Self {
-        Self { interval_us: interval.as_micros().max(1) as f64, peers: HashMap::new(), round: 0.0 }
+        Self { interval_us: interval.as_micros().max(1) as f64, peers: BTreeMap::new(), round: 0.0 }
     }
 
     /// Begins the round of the leader's batch that was sealed at this time.

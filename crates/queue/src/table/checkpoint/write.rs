@@ -28,12 +28,14 @@ const NICE: i32 = 10;
 /// Makes the checkpoint of an existing version, on a thread, a runtime and connections of its own, which end with it. The
 /// table must be one that a producer would write to.
 pub async fn make_checkpoint(lake: &Lake, version: u64, options: CheckpointOptions) -> CheckpointAnswer {
-    #[cfg(test)]
-    let _held = crate::simulation::hold_the_clock();
     let (done, answer) = oneshot::channel();
     let place = lake.clone();
     let thread = std::thread::Builder::new().name("checkpoint".to_owned());
     match thread.spawn(move || on_this_thread(&place, version, options, done)) {
+        #[cfg(test)]
+        Ok(thread) if crate::simulation::is_running() => {
+            thread.join().map(|()| answer).unwrap().await.unwrap()
+        }
         Ok(_) => answer.await.unwrap_or_else(|_| nothing("its thread ended".to_owned())),
         Err(error) => nothing(error.to_string()),
     }

@@ -7,12 +7,12 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
 use tokio::time::Instant;
-use uuid::Uuid;
 
 use super::Committer;
 use crate::error::QueueError;
 use crate::log::entry::{Entry, StoredFile, commit_of_nothing};
 use crate::log::lake::Lake;
+use crate::random;
 use crate::table::identity::has_table;
 use crate::table::ownership::delete;
 
@@ -65,7 +65,7 @@ async fn try_to_mend(
     }
     let mut committer = Committer::after(new.clone(), tip, asked);
     while committer.tip() + 1 < version {
-        let commit_id = Uuid::new_v4();
+        let commit_id = random::id();
         let entry = commit_of_nothing(commit_id, new.store().now_ms());
         committer.commit(entry.into(), commit_id).await?;
     }
