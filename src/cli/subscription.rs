@@ -6,11 +6,12 @@ use super::failure::Failure;
 use super::role::interrupted;
 use super::storage::StorageArgs;
 use crate::exit::Exit;
-use crate::model::config::parse_start;
-use crate::output::console::say;
+use crate::output::console::{say, warn};
 use crate::system::signals;
 use s3mq_queue::storage::{LakePath, Store};
-use s3mq_queue::{Lake, Start, SubscriptionName, delete_subscription, list_subscriptions, seek_subscription};
+use s3mq_queue::{
+    Lake, StartAt, SubscriptionName, delete_subscription, list_subscriptions, seek_subscription,
+};
 
 /// List, move or delete the subscriptions of a table
 #[derive(Debug, ClapArgs)]
@@ -27,9 +28,10 @@ pub(super) struct Args {
     #[arg(long, value_name = "NAME", required_if_eq_any([("action", "delete"), ("action", "seek")]))]
     subscription: Option<SubscriptionName>,
 
-    /// The cursor's new position: `earliest`, `latest`, or a version
-    #[arg(long, value_name = "WHERE", value_parser = parse_start, required_if_eq("action", "seek"))]
-    to: Option<Start>,
+    /// The cursor's new position: `earliest`, `latest`, a version, a time such as 2026-12-24T08:00:00Z, a date, or an age
+    /// such as 2h
+    #[arg(long, value_name = "WHERE", required_if_eq("action", "seek"))]
+    to: Option<StartAt>,
 
     #[command(flatten)]
     storage: StorageArgs,
@@ -59,7 +61,10 @@ async fn act(args: Args) -> Result<Exit, Failure> {
             say(&format!("deleted the subscription `{name}`"));
         }
         (Action::Seek, Some(name), Some(start)) => {
-            let position = seek_subscription(&lake, &name, start).await?;
+            let lake = lake.bound();
+            let resolved = start.resolve(&lake).await?;
+            let position = seek_subscription(&lake, &name, resolved.start).await?;
+            resolved.before_oldest.iter().for_each(|before| warn(&before.to_string()));
             say(&format!("the subscription `{name}` goes on with version {}", position.version));
         }
         _ => list_subscriptions(&lake).await?.iter().for_each(|name| say(&name.to_string())),
