@@ -1,5 +1,9 @@
 //! Single histories in the simulated world, each of one way to lose messages.
 
+mod absence;
+mod closing;
+mod strays;
+
 use object_store::ObjectStoreExt;
 use serde_json::Value;
 
@@ -232,75 +236,6 @@ fn frozen_producers_do_not_take_each_others_late_commits_for_the_log() {
 }
 
 #[test]
-fn a_member_that_seems_to_be_missing_keeps_its_slots() {
-    each(async |world| {
-        world.consume().await;
-        world.consume().await;
-        sleep(5 * SECOND).await;
-        world.produce_batches(Frozen::No, 12, SECOND).await;
-        sleep(5 * SECOND).await;
-        world.bucket.lock().unlisted = ("/members/", 3);
-        sleep(3 * SECOND).await;
-        world.bucket.lock().not_found = ("/members/", 3);
-        sleep(8 * SECOND).await;
-        world.collect();
-    });
-}
-
-#[test]
-fn retention_keeps_the_backlog_of_a_subscription_that_is_never_listed() {
-    each(async |world| {
-        world.leave_a_backlog().await;
-        world.bucket.lock().unlisted = ("cursor.json", 99);
-        world.round(true).await;
-        assert!(world.bucket.lock().unlisted.1 < 99);
-    });
-}
-
-#[test]
-fn retention_finds_a_subscription_of_an_earlier_release_that_seems_to_be_missing() {
-    each(async |world| {
-        world.leave_a_backlog().await;
-        world.bucket.lock().objects.retain(|key, _| !key.contains(REGISTRATION));
-        world.maintain_keeping(Frozen::Now, true).await;
-        world.bucket.lock().unlisted = ("/subscriptions/", 4);
-        world.bucket.lock().not_found = ("cursor.json", 3);
-        world.thaw().await;
-        sleep(2 * SECOND).await;
-        assert!(world.bucket.lock().objects.keys().any(|key| key.contains(REGISTRATION)));
-    });
-}
-
-#[test]
-fn log_cleanup_leaves_no_entry_behind_that_a_listing_lacks() {
-    for lacking in ["00000.json", "00002.json"] {
-        each(async |world| {
-            world.produce_batches(Frozen::No, 4, SECOND).await;
-            sleep(8 * SECOND).await;
-            world.round(false).await;
-            advance(2 * RETENTION).await;
-            world.bucket.lock().unlisted = (lacking, 99);
-            world.round(false).await;
-            let versions = world.versions();
-            assert!(versions[0] >= 5 && versions.is_sorted_by(|a, b| a + 1 == *b), "{versions:?}");
-        });
-    }
-}
-
-#[test]
-fn clean_finds_the_lock_of_a_bench_that_a_listing_lacks() {
-    each(async |world| {
-        let place = |prefix: &str| Lake::new(world.lake.store(), prefix.parse().unwrap()).unwrap();
-        mark_directory(&place("all/bench/1000")).await.unwrap();
-        let _running = lock_prefix(&place("all/bench"), "a bench").await.unwrap();
-        world.bucket.lock().unlisted = ("all/bench/.s3mq-bench.lock", 99);
-        world.bucket.lock().not_found = ("all/bench/.s3mq-bench.lock", 1);
-        let error = lock_out_benches(&place("all"), true, "clean").await.unwrap_err();
-        assert!(error.to_string().contains("held by a bench"), "{error}");
-    });
-}
-
-#[test]
 fn expired_versions_without_messages_are_no_loss() {
     each(async |world| {
         world.produce_batches(Frozen::No, 3, SECOND).await;
@@ -331,49 +266,6 @@ fn expired_versions_without_messages_are_no_loss() {
         );
         subscription.close().await.unwrap();
     });
-}
-
-#[test]
-fn a_commit_that_strays_into_the_next_table_leaves_it_whole() {
-    each(async |world| {
-        world.produce_batches(Frozen::No, 7, SECOND).await;
-        sleep(5 * SECOND).await;
-        world.freeze(Role::Producer, Frozen::BeforeACommit, 1);
-        sleep(3 * SECOND).await;
-        world.clean().await;
-        world.produce_batches(Frozen::No, 1, SECOND).await;
-        sleep(5 * SECOND).await;
-        world.thaw().await;
-        let versions = world.versions();
-        assert!(world.bucket.lock().ledger.has_strayed && versions.len() > 5, "{versions:?}");
-        assert_eq!(versions, Vec::from_iter(0..versions.len() as u64));
-        let mut consumer = Consumer::open(&world.lake, ConsumerOptions::default()).await.unwrap();
-        consumer.ask();
-        while let Some(received) = consumer.next_or_nothing().await.unwrap() {
-            assert!(!matches!(received, Received::Lost(_)), "{received:?}");
-        }
-        world.produce(Frozen::No).await;
-    });
-}
-
-#[test]
-fn a_commit_that_strays_far_beyond_the_end_of_the_next_table_is_taken_back() {
-    simulate(0, async |world| {
-        let (connection, frozen) = table(&world.bucket).await;
-        let frozen = frozen.bound();
-        frozen.found_table("of a deleted table", true, 0).unwrap();
-        let mut old = Committer::after(frozen, 5_000, Instant::now());
-        connection.freeze(Frozen::BeforeACommit);
-        let id = crate::random::id();
-        let commit = tokio::spawn(async move { old.commit(commit_of_nothing(id, 0).into(), id).await });
-        world.produce_batches(Frozen::No, 1, SECOND).await;
-        sleep(5 * SECOND).await;
-        connection.freeze(Frozen::No);
-        assert!(matches!(commit.await.unwrap(), Err(QueueError::MadeAnew { .. })));
-        assert!(world.bucket.lock().ledger.has_strayed);
-        assert_eq!(world.versions(), [0, 1, 2]);
-    })
-    .unwrap();
 }
 
 #[test]

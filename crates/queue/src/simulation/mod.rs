@@ -64,7 +64,12 @@ fn name() -> SubscriptionName {
 }
 
 async fn table(bucket: &Arc<Mutex<Bucket>>) -> (Arc<Connection>, Lake) {
-    let (connection, store) = connect(bucket).await;
+    // The timers of a frozen process go on here, so none may end it.
+    table_with_timeouts(bucket, 86_400 * SECOND).await
+}
+
+async fn table_with_timeouts(bucket: &Arc<Mutex<Bucket>>, timeout: Duration) -> (Arc<Connection>, Lake) {
+    let (connection, store) = connect(bucket, timeout).await;
     (connection, Lake::new(&store, "t".parse().unwrap()).unwrap().without_notifications())
 }
 

@@ -47,6 +47,10 @@ pub(super) struct Bucket {
     pub not_found: (&'static str, u32),
     /// Whether a PUT is applied a while after its condition was checked.
     pub is_racy: bool,
+    /// Writes of keys that contain this text are denied.
+    pub denied: Option<&'static str>,
+    /// With the next request for a key that ends in this text, the bucket has these objects instead.
+    pub replaced: Option<(&'static str, Objects)>,
     /// The requests so far. The kernel's reads are left out: it sends them ahead, and drops those that it doesn't need.
     pub requests: Vec<String>,
     connections: usize,
@@ -86,7 +90,7 @@ fn client(config: &Config) -> Option<HttpClient> {
     Some(HttpClient::new(Service(CONNECTIONS.lock().get(host).and_then(Weak::upgrade))))
 }
 
-pub(super) async fn connect(bucket: &Arc<Mutex<Bucket>>) -> (Arc<Connection>, Store) {
+pub(super) async fn connect(bucket: &Arc<Mutex<Bucket>>, timeout: Duration) -> (Arc<Connection>, Store) {
     crate::storage::SIMULATED.get_or_init(|| client);
     bucket.lock().connections += 1;
     let connection = Arc::new(Connection {
@@ -99,10 +103,8 @@ pub(super) async fn connect(bucket: &Arc<Mutex<Bucket>>) -> (Arc<Connection>, St
     let host = format!("{}.simulated.invalid", uuid::Uuid::new_v4());
     CONNECTIONS.lock().retain(|_, connection| connection.strong_count() > 0);
     CONNECTIONS.lock().insert(host.clone(), Arc::downgrade(&connection));
-    // The timers of a frozen process go on here, so none may end it.
-    let day = Duration::from_secs(86_400);
     let config = Config::of_server(&format!("http://{host}"), "s3mq", "key", "secret").unwrap();
-    (connection, Store::connect(config.with_timeouts(day, day, day)).await.unwrap())
+    (connection, Store::connect(config.with_timeouts(timeout, timeout, timeout)).await.unwrap())
 }
 
 #[derive(Debug)]
@@ -217,6 +219,12 @@ impl Bucket {
 
     fn serve(&mut self, request: &Parts, body: Bytes, has_faults: bool) -> HttpResponse {
         let key = key_of(request);
+        if let Some((_, objects)) = self.replaced.take_if(|(end, _)| key.ends_with(*end)) {
+            self.objects = objects;
+        }
+        if request.method == Method::PUT && self.denied.is_some_and(|text| key.contains(text)) {
+            return refusal(403, "AccessDenied");
+        }
         if has_faults && request.method == Method::GET && self.hides(key) {
             return refusal(404, "NoSuchKey");
         }

@@ -1,0 +1,97 @@
+//! A subscription that fails ends in time, and saves what was acknowledged.
+
+use super::*;
+
+const STALL_TIMEOUT: Duration = Duration::from_secs(6);
+
+impl World {
+    /// Sends six messages, and opens a subscription that has acknowledged the first three, but not saved that.
+    async fn acknowledge_some(&mut self, lake: &Lake) -> Subscription {
+        self.produce_batches(Frozen::No, 2, SECOND).await;
+        sleep(5 * SECOND).await;
+        let options = SubscriptionOptions {
+            subscription_type: self.subscription_type,
+            max_redeliveries: Some(0),
+            nack_delay: Duration::ZERO,
+            ..SubscriptionOptions::default()
+        };
+        let mut subscription = Subscription::open(lake, name(), options).await.unwrap();
+        for number in 0..3 {
+            let message = next(&mut subscription).await.unwrap();
+            subscription.ack(&message);
+            self.bucket.lock().ledger.acknowledge(number);
+        }
+        subscription
+    }
+
+    async fn backlog(&self) -> u64 {
+        subscription_stats(&self.lake, &name()).await.unwrap().backlog
+    }
+}
+
+async fn next(subscription: &mut Subscription) -> Result<Messages, SubscriptionError> {
+    loop {
+        if let Delivery::Messages(message) = subscription.receive(1).await? {
+            return Ok(message);
+        }
+    }
+}
+
+#[test]
+fn without_a_store_a_subscription_ends_at_the_stall_timeout() {
+    each(async |world| {
+        let (_connection, lake) = table_with_timeouts(&world.bucket, STALL_TIMEOUT).await;
+        let mut subscription = world.acknowledge_some(&lake).await;
+        world.bucket.lock().outage = Some((503, "ServiceUnavailable", false));
+        let since = Instant::now();
+        while next(&mut subscription).await.is_ok() {}
+        assert!(
+            (STALL_TIMEOUT..STALL_TIMEOUT + 2 * SECOND).contains(&since.elapsed()),
+            "{:?}",
+            since.elapsed()
+        );
+        if world.random.random_bool(0.5) {
+            subscription.close().await.unwrap_err();
+            assert!(since.elapsed() < STALL_TIMEOUT + 4 * SECOND, "{:?}", since.elapsed());
+            world.upset("the acknowledgements are lost");
+            world.bucket.lock().outage = None;
+        } else {
+            world.bucket.lock().outage = None;
+            subscription.close().await.unwrap();
+            assert_eq!(world.backlog().await, 3);
+        }
+    });
+}
+
+#[test]
+fn closing_saves_acknowledgements_although_dead_letters_fail() {
+    each(async |world| {
+        let mut subscription = world.acknowledge_some(&world.lake.clone()).await;
+        world.bucket.lock().denied = Some("dead-letter");
+        let refused = next(&mut subscription).await.unwrap();
+        subscription.nack(refused);
+        // Cancelled while the dead letter is being added.
+        assert!(next(&mut subscription).now_or_never().is_none());
+        sleep(SECOND / 10).await;
+        if world.random.random_bool(0.5) {
+            subscription.close().await.unwrap_err();
+            assert_eq!(world.backlog().await, 3);
+            world.bucket.lock().denied = None;
+        } else {
+            world.bucket.lock().denied = None;
+            subscription.close().await.unwrap();
+            assert_eq!(world.backlog().await, 2);
+        }
+    });
+}
+
+#[test]
+fn a_dispatcher_that_fails_saves_acknowledgements() {
+    each(async |world| {
+        let (dispatcher, receivers) = world.acknowledge_some(&world.lake.clone()).await.dispatch(1, 10);
+        drop(receivers);
+        sleep(SECOND / 10).await;
+        dispatcher.end().await.unwrap_err();
+        assert_eq!(world.backlog().await, 3);
+    });
+}

@@ -1,0 +1,95 @@
+//! Requests of a deleted table's writers that reach the next table.
+
+use super::*;
+
+#[test]
+fn a_commit_that_strays_into_the_next_table_leaves_it_whole() {
+    each(async |world| {
+        world.produce_batches(Frozen::No, 7, SECOND).await;
+        sleep(5 * SECOND).await;
+        world.freeze(Role::Producer, Frozen::BeforeACommit, 1);
+        sleep(3 * SECOND).await;
+        world.clean().await;
+        world.produce_batches(Frozen::No, 1, SECOND).await;
+        sleep(5 * SECOND).await;
+        world.thaw().await;
+        let versions = world.versions();
+        assert!(world.bucket.lock().ledger.has_strayed && versions.len() > 5, "{versions:?}");
+        assert_eq!(versions, Vec::from_iter(0..versions.len() as u64));
+        let mut consumer = Consumer::open(&world.lake, ConsumerOptions::default()).await.unwrap();
+        consumer.ask();
+        while let Some(received) = consumer.next_or_nothing().await.unwrap() {
+            assert!(!matches!(received, Received::Lost(_)), "{received:?}");
+        }
+        world.produce(Frozen::No).await;
+    });
+}
+
+#[test]
+fn a_commit_that_strays_far_beyond_the_end_of_the_next_table_is_taken_back() {
+    simulate(0, async |world| {
+        let (connection, frozen) = table(&world.bucket).await;
+        let frozen = frozen.bound();
+        frozen.found_table("of a deleted table", true, 0).unwrap();
+        let mut old = Committer::after(frozen, 5_000, Instant::now());
+        connection.freeze(Frozen::BeforeACommit);
+        let id = crate::random::id();
+        let commit = tokio::spawn(async move { old.commit(commit_of_nothing(id, 0).into(), id).await });
+        world.produce_batches(Frozen::No, 1, SECOND).await;
+        sleep(5 * SECOND).await;
+        connection.freeze(Frozen::No);
+        assert!(matches!(commit.await.unwrap(), Err(QueueError::MadeAnew { .. })));
+        assert!(world.bucket.lock().ledger.has_strayed);
+        assert_eq!(world.versions(), [0, 1, 2]);
+    })
+    .unwrap();
+}
+
+impl World {
+    /// Writes a table with four batches.
+    async fn fill(&mut self) {
+        self.produce_batches(Frozen::No, 4, SECOND).await;
+        sleep(8 * SECOND).await;
+        self.collect();
+    }
+
+    /// Takes all objects out of the bucket.
+    fn take_table(&mut self) -> store::Objects {
+        self.bucket.lock().ledger.forget_table();
+        std::mem::take(&mut self.bucket.lock().objects)
+    }
+}
+
+#[test]
+fn a_checkpoint_that_strays_into_the_next_table_is_taken_back() {
+    simulate(0, async |world| {
+        world.fill().await;
+        let mut next = world.take_table();
+        next.retain(|key, _| !key.contains("checkpoint"));
+        world.fill().await;
+        world.bucket.lock().replaced = Some(("3.checkpoint.parquet", next.clone()));
+        make_checkpoint(&world.lake, 3, CheckpointOptions::default()).await.1.unwrap_err();
+        assert!(world.take_table().keys().eq(next.keys()));
+    })
+    .unwrap();
+}
+
+#[test]
+fn log_cleanup_deletes_nothing_of_the_next_table() {
+    simulate(0, async |world| {
+        world.fill().await;
+        make_checkpoint(&world.lake, 5, CheckpointOptions::default()).await.1.unwrap();
+        let old = world.take_table();
+        advance(20 * RETENTION).await;
+        world.fill().await;
+        let next = world.take_table();
+        // Retention reads this entry after it has listed the log.
+        world.bucket.lock().objects = old;
+        world.bucket.lock().replaced = Some(("04.json", next.clone()));
+        world.round(false).await;
+        assert!(world.bucket.lock().replaced.is_none());
+        let left = world.take_table();
+        assert!(next.keys().all(|key| left.contains_key(key)), "{:?}", left.keys());
+    })
+    .unwrap();
+}
