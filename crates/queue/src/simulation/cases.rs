@@ -326,3 +326,16 @@ fn a_backlog_that_is_longer_than_the_window_comes_whole_through_trouble() {
         .unwrap();
     }
 }
+
+#[test]
+fn the_preflight_finds_conditions_that_are_not_atomic() {
+    simulate(0, async |world| {
+        for (is_racy, expected) in [(false, Ok(true)), (true, Err("If-None-Match: *"))] {
+            world.bucket.lock().is_racy = is_racy;
+            let key = format!("race-{is_racy}").into();
+            assert_eq!(storage::races_on(world.lake.store().objects().as_ref(), &key, true).await, expected);
+        }
+        world.bucket.lock().is_racy = false;
+    })
+    .unwrap();
+}

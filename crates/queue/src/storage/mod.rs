@@ -54,6 +54,8 @@ pub use lake_path::{LakePath, Prefix};
 pub(crate) use notifications::Created;
 pub(crate) use observed_reads::{ObservedReads, ReadObserver};
 pub(crate) use preflight::PREFLIGHT;
+#[cfg(test)]
+pub(crate) use preflight::races_on;
 pub(crate) use preflight::what_is_left;
 pub use preflight::{Needs, if_match_creates, preflight, preflight_for};
 pub use purpose::Purpose;

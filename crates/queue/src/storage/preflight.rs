@@ -182,7 +182,11 @@ async fn try_out(
 }
 
 /// Races PUTs that create `key`, and then PUTs that replace it. Returns whether any won, or the condition that didn't hold.
-async fn races_on(objects: &dyn ObjectStore, key: &Path, has_if_match: bool) -> Result<bool, &'static str> {
+pub(crate) async fn races_on(
+    objects: &dyn ObjectStore,
+    key: &Path,
+    has_if_match: bool,
+) -> Result<bool, &'static str> {
     let version = match race(objects, key, PutMode::Create).await.as_slice() {
         [] => return Ok(false),
         [winner] => winner.clone(),
@@ -198,7 +202,7 @@ async fn races_on(objects: &dyn ObjectStore, key: &Path, has_if_match: bool) -> 
 /// answers can leave a race without a winner, but never give it two.
 async fn race(objects: &dyn ObjectStore, key: &Path, mode: PutMode) -> Vec<UpdateVersion> {
     // Each body is new, since an ETag may be its hash.
-    let put = |_| objects.put_opts(key, Uuid::new_v4().to_string().into(), mode.clone().into());
+    let put = |_| objects.put_opts(key, random::id().to_string().into(), mode.clone().into());
     future::join_all((0..RACERS).map(put)).await.into_iter().flatten().map(UpdateVersion::from).collect()
 }
 
