@@ -6,8 +6,9 @@ use super::failure::Failure;
 use super::role::interrupted;
 use super::storage::StorageArgs;
 use crate::exit::Exit;
-use crate::output::console::{say, warn};
+use crate::output::console::say;
 use crate::system::signals;
+use crate::transport::delta::resolve_start;
 use s3mq_queue::storage::{LakePath, Store};
 use s3mq_queue::{
     Lake, StartAt, SubscriptionName, delete_subscription, list_subscriptions, seek_subscription,
@@ -62,9 +63,7 @@ async fn act(args: Args) -> Result<Exit, Failure> {
         }
         (Action::Seek, Some(name), Some(start)) => {
             let lake = lake.bound();
-            let resolved = start.resolve(&lake).await?;
-            let position = seek_subscription(&lake, &name, resolved.start).await?;
-            resolved.before_oldest.iter().for_each(|before| warn(&before.to_string()));
+            let position = seek_subscription(&lake, &name, resolve_start(start, &lake).await?).await?;
             say(&format!("the subscription `{name}` goes on with version {}", position.version));
         }
         _ => list_subscriptions(&lake).await?.iter().for_each(|name| say(&name.to_string())),

@@ -126,17 +126,6 @@ pub(crate) struct FlowArgs {
     pub(crate) ignore_removes: bool,
 }
 
-pub(crate) fn parse_start(text: &str) -> Result<Start, String> {
-    match text.to_ascii_lowercase().as_str() {
-        "earliest" => Ok(Start::Earliest),
-        "latest" => Ok(Start::Latest),
-        version => version
-            .parse()
-            .map(Start::Version)
-            .map_err(|_| "must be `earliest`, `latest` or a version".to_owned()),
-    }
-}
-
 /// Refuses two outputs that name the same file.
 fn one_file_each(args: &ConsumerFiles) -> Result<(), Failure> {
     let files = [

@@ -24,7 +24,7 @@ use crate::model::workload::{Arrival, KeyDistribution, Keys, PartitionBy};
 use s3mq_queue::storage::Prefix;
 use s3mq_queue::{OptionalColumn, ProducerOptions, RetentionOptions};
 
-pub(crate) use consumer::{ConsumerArgs, ConsumerFiles, parse_start};
+pub(crate) use consumer::{ConsumerArgs, ConsumerFiles};
 pub use message::{MessageArgs, PayloadFileArgs};
 pub use poll::{PollArgs, PollPolicy};
 pub(crate) use producer::{GRACE, ProducerArgs, RateArg};

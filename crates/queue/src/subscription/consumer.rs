@@ -375,11 +375,7 @@ impl Subscription {
 
     async fn add_dead_letters(&mut self) -> Result<(), SubscriptionError> {
         // Slots of a shared subscription also move without a crash, and are then read again.
-        let is_shared = matches!(
-            self.shared.options.subscription_type,
-            super::SubscriptionType::Shared | super::SubscriptionType::KeyShared
-        );
-        let may_be_there = is_shared || {
+        let may_be_there = self.shared.options.subscription_type.has_members() || {
             let slots = self.shared.slots.lock();
             self.dead.iter().any(|messages| slots.is_suspected(messages))
         };
