@@ -26,6 +26,7 @@ mod frozen;
 mod gateway;
 mod harness;
 mod interruption;
+mod leases;
 mod log_age;
 mod maintain;
 mod manual;
