@@ -1,8 +1,8 @@
 //! The options that give a bench's figures in production.
 
-use crate::model::config::{CommitInterval, value_name};
+use crate::model::config::{CommitInterval, PollPolicy, value_name};
 use crate::model::result::RunInfo;
-use s3mq_queue::{ConsumerOptions, DataCompression, DataEncoding, ProducerOptions};
+use s3mq_queue::{ConsumerOptions, DataCompression, DataEncoding, ProducerOptions, RetentionOptions};
 
 /// A sentence with the commands and one with the calls of the library. They name the commit interval, and otherwise what
 /// isn't the default.
@@ -17,6 +17,9 @@ pub(super) fn in_production(info: &RunInfo) -> Vec<String> {
     if run.group_commit.is_on() {
         commands += " --group-commit";
         calls += ".group_commit(true)";
+    }
+    if run.keys.keys.is_some() {
+        calls += ".keys(true)";
     }
     let (compression, encoding) = (info.message.data_compression, info.message.data_encoding);
     if compression != DataCompression::None {
@@ -33,7 +36,8 @@ pub(super) fn in_production(info: &RunInfo) -> Vec<String> {
     let hedging = if info.hedging { "" } else { " --no-hedging" };
     commands += hedging;
     if let Some(kept) = run.retention.retention {
-        commands += &format!(", with s3mq maintain --retention {kept}s");
+        let every = RetentionOptions::pause_for(kept.as_duration()).as_secs_f64();
+        commands += &format!(", with s3mq maintain --retention {kept}s --every {every}s");
         calls += &format!(".retention(Duration::from_secs({}))", kept.as_f64().ceil());
     }
     if let Some(subscribed) = run.subscription.subscribed(ConsumerOptions::default()) {
@@ -41,8 +45,15 @@ pub(super) fn in_production(info: &RunInfo) -> Vec<String> {
         commands += &format!("; s3mq receive --subscription {name} --subscription-type {kind}{hedging}");
         calls += &format!("; queue.subscription(\"{name}\").subscription_type(SubscriptionType::{kind:?})");
     }
-    if !info.hedging {
-        calls += "; Queue::builder(url).hedging(false)";
+    if info.poll.poll == PollPolicy::Fixed {
+        let reader = if run.subscription.subscription.is_some() { "" } else { "; queue.consumer()" };
+        calls +=
+            &format!("{reader}.poll_interval(Duration::from_micros({:.0}))", info.poll_interval_ms * 1e3);
+    }
+    let off = [(info.hedging, ".hedging(false)"), (info.notifications, ".notifications(false)")];
+    let off = String::from_iter(off.into_iter().filter(|(is_on, _)| !is_on).map(|(_, call)| call));
+    if !off.is_empty() {
+        calls += &format!("; Queue::builder(url){off}");
     }
     vec![format!("In production: {commands}."), format!("In the library: {calls}.")]
 }
@@ -63,11 +74,14 @@ mod tests {
                      --subscription-type key_shared";
         let all = [
             "In production: s3mq send --commit-interval 500ms --group-commit --data-compression zstd, with s3mq maintain \
-             --retention 3600s; s3mq receive --subscription a --subscription-type key_shared.",
+             --retention 3600s --every 360s; s3mq receive --subscription a --subscription-type key_shared.",
             "In the library: queue.producer().commit_interval(Duration::from_millis(500)).group_commit(true)\
              .compression(DataCompression::Zstd).retention(Duration::from_secs(3600)); queue.subscription(\"a\")\
              .subscription_type(SubscriptionType::KeyShared).",
         ];
         assert_eq!(in_production(&info_of(flags)), all);
+        let polling = ".keys(true); queue.consumer().poll_interval(Duration::from_micros(100000)); \
+                       Queue::builder(url).notifications(false).";
+        assert!(in_production(&info_of("--keys 5 --poll fixed"))[1].ends_with(polling));
     }
 }
