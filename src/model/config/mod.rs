@@ -324,7 +324,7 @@ impl KeyArgs {
 pub const DEFAULT_COMMIT_MS: u64 = 1000;
 
 /// The shortest commit interval, which is that of `auto`.
-pub(crate) const AUTO_INTERVAL: Duration = Duration::from_millis(1);
+pub(crate) const AUTO_INTERVAL: Duration = s3mq_queue::Cadence::MIN_INTERVAL;
 
 /// How often producers commit.
 #[derive(Clone, Debug, Args, Serialize, Deserialize, JsonSchema)]

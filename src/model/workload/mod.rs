@@ -16,9 +16,8 @@ pub use records::{PayloadFormat, Records};
 pub(crate) use stamp::UNSTAMPED_PRODUCER;
 pub use stamp::due_us;
 
-/// The default limit of a batch, in bytes of messages; only a single message may be larger. A file of this size is stored
-/// and fetched while the next one fills: at 400 MB/s, p99 was twice as high with 32 MiB.
-pub const MAX_BATCH_BYTES: usize = 8 << 20;
+/// The default limit of a batch, in bytes of messages; only a single message may be larger.
+pub const MAX_BATCH_BYTES: usize = s3mq_queue::Cadence::MAX_BATCH_BYTES;
 
 /// How many messages are sent, and when.
 #[derive(Clone, Copy, Debug, PartialEq)]
