@@ -157,11 +157,13 @@ impl SetupArgs {
         let store = connected
             .inspect_err(|_| say_faults("before the first rate: ", &faults()))?
             .with_hedging(info.hedging);
-        info.store_traits = configured.with_header(store.server().as_deref());
+        let traits = || configured.with_header(store.server().as_deref());
         // These requests would use up faults that are meant for the run.
-        if !info.store_traits.has_faults {
+        if !traits().has_faults {
             config.round_trips_us = floor::measure(&store, prefix, stop).await;
         }
+        // The connection knows the store's `Server` header once it has had an answer.
+        info.store_traits = traits();
         Ok((Side { config, transport: Box::new(Tables::new(store, prefix.clone(), server)) }, flags))
     }
 
