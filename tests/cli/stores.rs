@@ -240,7 +240,11 @@ fn before_a_store_of_two_shards(store: &Store) -> Gateway {
     Gateway::before(store.endpoint(), move |head| {
         let line = head.lines().next().unwrap_or_default();
         if !line.contains("list-type=2") || !line.contains("_delta_log") {
-            return None;
+            // The server still has entries in its index that were removed from its disk.
+            let path = line.split(' ').nth(1).unwrap_or_default();
+            let is_listed = first.iter().chain(&second).any(|(_, key)| path.ends_with(key.as_str()));
+            let is_gone = !line.starts_with("PUT ") && version(path).is_some() && !is_listed;
+            return is_gone.then(|| refusal("404 Not Found", "NoSuchKey", "The key does not exist."));
         }
         let after = line.split("start-after=").nth(1).and_then(|rest| rest.split(['&', ' ']).next());
         let after = after.map(|key| key.replace("%2F", "/")).unwrap_or_default();
@@ -280,14 +284,14 @@ fn a_store_whose_pages_are_out_of_order_carries_a_queue() {
         let checkpoint = format!("checkpoint --lake-path queue --at-version {version}");
         at(store.s3mq(&checkpoint), &gateway).run().exits(0);
     }
-    // Cleaned up to version 30, the oldest that is left is on the second page.
+    // Another client has cleaned the log, so the rows come from a snapshot.
     let name = |version: u64| format!("queue/_delta_log/{version:020}.json");
     assert_eq!(store.remove(|key| (0..=30).any(|version| key == name(version))), 31);
     let gateway = before_a_store_of_two_shards(&store);
-    let consumer = "consumer --lake-path queue --start earliest --expected-messages 90 --no-preflight";
+    let consumer = "consumer --lake-path queue --start earliest --expected-messages 120 --no-preflight";
     let consumed = at(store.s3mq(consumer), &gateway).run();
     let summary = consumed.event("consumed");
-    consumed.check(summary["received"] == 90 && summary["first_version"] == 31, &summary).exits(0);
+    consumed.check(summary["received"] == 120 && summary["first_version"] == 120, &summary).exits(0);
 }
 
 /// A redirect that leads nowhere, or within the same host, is none of AWS's.
