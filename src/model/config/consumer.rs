@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::{CommitArgs, PercentileArgs, PollArgs, SubscriptionArgs, TimelineArgs};
 use crate::exit::Failure;
 use crate::model::units::{Seconds, count, parse_bytes, parse_seconds_or_none};
-use s3mq_queue::{ConsumerOptions, Start, StartAt};
+use s3mq_queue::{ConsumerOptions, StartAt};
 
 /// The options of a consumer, whatever it receives from.
 #[derive(Clone, Debug, Args)]
