@@ -24,7 +24,7 @@ use rustix::time::{ClockId, clock_gettime};
 use s3mq_system::{BOOT_CLOCK, boot_id};
 
 #[doc(hidden)]
-pub use simulated::{follow_tokio, follow_tokio_from};
+pub use simulated::{follow_tokio, follow_tokio_from, sleep_with};
 pub use timer::Timer;
 
 /// Nanoseconds of `CLOCK_MONOTONIC`: since some fixed point of this boot, never stepping back.
@@ -72,7 +72,7 @@ pub fn wall_us() -> i64 {
 pub fn sleep_until_ns(deadline_ns: u64) {
     let left_ns = deadline_ns.saturating_sub(monotonic_ns());
     if left_ns > 0 {
-        std::thread::sleep(Duration::from_nanos(left_ns));
+        simulated::sleep(Duration::from_nanos(left_ns));
     }
 }
 
