@@ -1,4 +1,12 @@
-//! Sweeps over a transport in memory, with roles that are tasks. Deadlines are tested on a paused clock.
+//! Sweeps on a paused clock, with roles that are tasks: here over a transport in memory, in the modules over Delta tables.
+
+mod calibration;
+mod clock;
+mod commits;
+mod pauses;
+mod plans;
+mod stalls;
+mod tables;
 
 use std::sync::Arc;
 
@@ -28,7 +36,7 @@ pub(crate) fn config_of(flags: &str, directory: &Path) -> Config {
 /// Returns the finished rates, and the error or an empty text.
 pub(crate) async fn run_sweep(
     config: &Config,
-    transport: &Memory,
+    transport: &dyn Transport,
     launcher: &dyn Launcher,
     stop: &CancellationToken,
 ) -> (Vec<StepReport>, String) {
@@ -71,20 +79,21 @@ async fn linger(actor: &Actor, seconds: u64, is_unanswered: bool) {
     }
 }
 
-#[tokio::test]
-async fn each_consumer_gets_all_messages_of_its_topic() {
+#[test]
+fn each_consumer_gets_all_messages_of_its_topic() {
     let (steps, error) =
-        sweep("--producers 4 --consumers 3 --tables 2", Memory::default(), Actor::play).await;
+        clock::run(sweep("--producers 4 --consumers 3 --tables 2", Memory::default(), Actor::play));
     assert_eq!(error, "");
     let counts: Vec<_> = steps.iter().map(|step| (step.producer.committed, step.consumer.received)).collect();
     assert_eq!(counts, [(500, 1_500), (1_000, 3_000)]);
     assert!(steps.iter().all(|step| step.consumer.is_whole()));
 }
 
-#[tokio::test]
-async fn a_dropped_or_doubled_batch_makes_a_rate_lossy() {
+#[test]
+fn a_dropped_or_doubled_batch_makes_a_rate_lossy() {
     for copies in [0, 2] {
-        let (steps, _) = sweep("", Memory { copies: Some(copies), ..Memory::default() }, Actor::play).await;
+        let memory = Memory { copies: Some(copies), ..Memory::default() };
+        let (steps, _) = clock::run(sweep("", memory, Actor::play));
         let (step, consumer) = (&steps[0], &steps[0].consumer);
         assert_eq!(step.verdict.outcome, Outcome::Lossy);
         assert_eq!(consumer.received + consumer.lost() - consumer.integrity.duplicated(), 500);

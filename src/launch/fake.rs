@@ -10,9 +10,11 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::{Launcher, Said, Worker};
+use crate::exit::Failure;
 use crate::model::events::Event;
 use crate::model::role::{Kind, Role};
 use crate::roles::{consumer, producer};
+use crate::transport::Topic;
 use crate::transport::memory::Memory;
 
 /// Runs each role with this function.
@@ -29,6 +31,11 @@ pub(crate) struct Actor {
 impl Actor {
     pub(crate) fn say(&self, event: Event) {
         let _ = self.events.send(event);
+    }
+
+    /// The bench sees no end of the role until this is dropped too.
+    pub(crate) fn connection(&self) -> mpsc::UnboundedSender<Event> {
+        self.events.clone()
     }
 
     /// Waits for the start of a producer's schedule, on the monotonic clock.
@@ -49,19 +56,23 @@ impl Actor {
         events
     }
 
-    /// Runs the real role.
+    /// Runs the real role on its topic in memory.
     pub(crate) async fn play(self, memory: Memory) {
-        let Self { role, stop, mut start_us, events } = self;
-        let topic = memory.topics.lock().unwrap()[&role.topic].clone();
+        let topic = memory.topics.lock().unwrap()[&self.role.topic].clone();
+        self.play_on(&topic).await.unwrap();
+    }
+
+    /// Runs the real role.
+    pub(crate) async fn play_on(mut self, topic: &impl Topic) -> Result<(), Failure> {
+        let (role, stop, events) = (self.role.clone(), self.stop.clone(), self.events.clone());
         let report = move |event| drop(events.send(event));
         if role.kind == Kind::Consumer {
             let files = consumer::Files::create(&role.consumer(), report).unwrap();
-            consumer::run(&role.consumer(), &topic, &role.anchor, &stop, files).await.unwrap();
+            consumer::run(&role.consumer(), topic, &role.anchor, &stop, files).await.map(drop)
         } else {
-            let settings = producer::Settings::of(&role.producer(), role.anchor.clone()).unwrap();
-            let start =
-                async { Ok(role.anchor.ns_at(*start_us.wait_for(|us| *us > 0).await.unwrap()).unwrap()) };
-            producer::run(&role.producer(), &settings, &topic, &stop, start, report).await.unwrap();
+            let settings = producer::Settings::of(&role.producer(), role.anchor.clone())?;
+            let start = async { Ok(self.start_ns().await) };
+            producer::run(&role.producer(), &settings, topic, &stop, start, report).await.map(drop)
         }
     }
 }

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::common::python;
-use crate::harness::{Finished, at_once, s3mq};
+use crate::harness::{EARLY, Finished, s3mq};
 
 fn json_lines(finished: &Finished) -> Vec<Value> {
     finished.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
@@ -17,76 +17,6 @@ pub(crate) fn recompute(finished: &Finished, arguments: &str) {
     python::stdout(python::run(&mut script), 0);
 }
 
-/// What is planned is what a bench then counts.
-#[test]
-fn a_plan_says_what_a_bench_will_send() {
-    at_once(
-        [
-            "--range-start 200 --range-end 2000 --range-step 1800 --seconds-to-stream 3 --autocommit-duration-ms 100",
-            "--rate 3 --seconds-to-stream 4 --autocommit-duration-ms 50",
-            "--rate 1000 --seconds-to-stream 3 --message-size 1KiB --data-compression zstd --payload random",
-            "--rate 500 --seconds-to-stream 4 --arrival burst --autocommit-duration-ms 50",
-        ],
-        check_plan,
-    );
-}
-
-#[test]
-fn a_plan_knows_of_full_files_and_group_commits() {
-    ["--rate 2000 --seconds-to-stream 4 --producers 4 --consumers 2 --tables 2 --group-commit --keys 100 --message-size 50 --autocommit-duration-ms 200",
-"--rate 20000 --seconds-to-stream 3 --message-size 1KiB",
-"--rate 10 --seconds-to-stream 6 --message-size 3MB"].into_iter().for_each(check_plan);
-}
-
-fn check_plan(options: &str) {
-    let planned = s3mq(&format!("plan --json {options}")).run();
-    planned.exits(0).check(planned.files().is_empty(), "a plan leaves nothing");
-    let bench = s3mq(&format!("bench --json --quiet {options}")).with_priority().run();
-    bench.exits(0);
-    let (plans, counts) = (json_lines(&planned), json_lines(&bench));
-    bench.check(plans.len() == counts.len(), "a plan for each rate");
-    for (plan, counted) in plans.iter().zip(counts) {
-        let number = |value: &Value| value.as_f64().unwrap();
-        let rate = &counted["rate"];
-        let result: Value =
-            serde_json::from_str(&bench.read(&format!("benchmark-results/{rate}.json"))).unwrap();
-        let lists = number(&counted["lists"]);
-        // A plan is for a store that keeps up. On a busy machine, files that wait for a commit share the next one.
-        let producer = &result["result"]["producer"];
-        let (files, commits) = (number(&producer["files"]), number(&producer["commits"]));
-        let is_group = options.contains("--group-commit");
-        let saved_commits = if is_group { 0.0 } else { files + 1.0 - commits };
-        bench.check(
-            (0.0..=files / 2.0).contains(&saved_commits),
-            format_args!("{commits} commits of {files} files"),
-        );
-        let puts = number(&counted["data_puts"]) + number(&counted["commit_puts"]) + saved_commits;
-        let gets: f64 = ["commit_gets_hit", "commit_gets_miss", "data_gets"]
-            .map(|name| number(&counted[name]))
-            .iter()
-            .sum();
-        let bytes = number(&producer["file_bytes"]);
-        let is_close = |puts: f64| (number(&plan["puts"]) / puts - 1.0).abs() <= 0.05;
-        // A pacer that is late at the end of an interval may make one file, and one commit, less.
-        let was_late = number(&producer["send_delay"]["max_us"]) > 100_000.0;
-        bench.check(
-            is_close(puts) || (was_late && is_close(puts + 2.0)),
-            format_args!("{options}: {puts} PUTs, planned {plan}"),
-        );
-        // The files of a group commit hold a time for each hand-over, and a pacer that wakes late makes fewer.
-        let most = if is_group { 1.15 } else { 1.05 };
-        bench.check(
-            (0.95..=most).contains(&(number(&plan["file_bytes"]) / bytes)),
-            format_args!("{options}: {bytes} bytes, planned {plan}"),
-        );
-        for (name, counted) in [("gets", gets + saved_commits), ("lists", lists)] {
-            let range = number(&plan[name][0])..=number(&plan[name][1]);
-            bench
-                .check(range.contains(&counted), format_args!("{options}: {counted} {name}, planned {plan}"));
-        }
-    }
-}
-
 #[test]
 fn a_plan_needs_no_store_and_says_what_it_can_not_know() {
     let plan = s3mq("bench --dry-run --s3-backend s3 --rate 1k --prices r2 --repeat 3").run();
@@ -97,7 +27,9 @@ fn a_plan_needs_no_store_and_says_what_it_can_not_know() {
 
 #[test]
 fn the_capacity_is_the_highest_rate_that_meets_the_objective() {
-    let search = "capacity --seconds-to-stream 1 --autocommit-duration-ms 50 --quiet";
+    let search = format!(
+        "capacity --seconds-to-stream 1 --autocommit-duration-ms 50 --warmup-seconds 0 --quiet {EARLY}"
+    );
     let bounded = s3mq(&format!("{search} --max-rate 3000 --slo p50<60s")).run();
     bounded.exits(0).check(bounded.stdout.ends_with("\ncapacity: 3000 messages/s\n"), "the last line");
     bounded.check(bounded.stdout.contains("At least: no higher rate was tried"), "it is a bound");
@@ -110,6 +42,7 @@ fn the_capacity_is_the_highest_rate_that_meets_the_objective() {
         "the report",
     );
     s3mq("bench --rate 1000 --seconds-to-stream 1 --output-dir capacity-results")
+        .arg(EARLY)
         .in_directory_of(&bounded)
         .run()
         .exits(0);
@@ -169,15 +102,6 @@ fn a_month_does_not_depend_on_the_length_of_a_planned_run() {
     assert_eq!(short["stored"]["objects"], 3.0 * 15.0 * 86_400.0);
     let [short, long] = [short, long].map(|plan| plan["usd_per_month"][1].as_f64().unwrap());
     assert!((short / long - 1.0).abs() < 1e-3, "{short} and {long}");
-}
-
-#[test]
-fn the_end_of_a_stream_is_not_in_the_cost() {
-    let bench = s3mq("bench --rate 100 --seconds-to-stream 8 --no-hedging --quiet").with_priority().run();
-    let file: Value = serde_json::from_str(&bench.exits(0).read("benchmark-results/100.json")).unwrap();
-    // The whole run has 17 PUTs in 8 s.
-    let puts = file["result"]["producer"]["steady_load"]["puts"].as_f64().unwrap();
-    bench.check((puts - 2.0).abs() < 0.08, puts);
 }
 
 #[test]

@@ -22,23 +22,6 @@ fn file(text: &str) -> (TempDir, PathBuf) {
 }
 
 #[test]
-fn a_store_that_throttles_is_named_as_one() {
-    // A commit every 10 ms takes 200 PUTs a second.
-    let rule = "[[rule]]\nmethod = 'PUT'\nkey = '*/1000/*'\nabove = 50\naction = 'status'\nstatus = 503";
-    let (_directory, path) = file(rule);
-    let bench = s3mq("bench --rate 1000 --seconds-to-stream 4 --autocommit-duration-ms 10 --quiet")
-        .arg("--faults")
-        .arg(&path)
-        .run();
-    bench.exits(0);
-    bench.check(
-        bench.stdout.contains("rate 1000: the store is throttling: it refused"),
-        "the note below the table",
-    );
-    bench.check(bench.received("1000") == 4_000, "nothing is lost");
-}
-
-#[test]
 fn a_file_that_is_wrong_is_refused_by_file_rule_and_key() {
     let (_directory, path) = file("[[rule]]\nname = 'storm'\naction = 'status'\nstatus = 700");
     let name = path.display().to_string();
@@ -169,12 +152,12 @@ fn a_bench_that_knows_nothing_of_them_hears_of_faults_from_the_server() {
 fn a_rate_that_failed_says_what_fired() {
     let (_directory, path) =
         file("[[rule]]\nmethod = 'PUT'\nkey = '*.parquet'\naction = 'status'\nstatus = 403");
-    let finished = s3mq(BENCH).arg("--faults").arg(&path).run();
+    // One message, so one file.
+    let finished =
+        s3mq("bench --rate 1 --seconds-to-stream 1 --no-hedging --quiet --faults").arg(&path).run();
     finished.exits(1);
-    // More files may be on their way before the first is refused.
-    let said = "rate 500: fault rule 1 (status; method = \"PUT\", key = \"*.parquet\"): fired";
-    let is_said = (1..=40).any(|puts| finished.stdout.contains(&format!("{said} {puts} of {puts} times\n")));
-    finished.check(is_said, format_args!("the console does not say {said}"));
+    let said = "rate 1: fault rule 1 (status; method = \"PUT\", key = \"*.parquet\"): fired 1 of 1 times\n";
+    finished.check(finished.stdout.contains(said), format_args!("the console does not say {said}"));
 
     let (_directory, path) = file("[[rule]]\nmethod = 'LIST'\naction = 'status'\nstatus = 403");
     let finished = s3mq(BENCH).arg("--faults").arg(&path).run();

@@ -7,8 +7,8 @@ use std::io::{BufRead, BufReader, Read, Seek, Write};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
+use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -20,9 +20,10 @@ use tokio::time::Instant;
 /// No command of these tests may take longer; one that does is killed and fails its test.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 
-/// The nice value of commands. It lets [`S3mq::with_priority`] work without root, and keeps the other tests from starving a
-/// checkpoint, whose nice value is 10.
-const NICE: i32 = 5;
+/// For a short bench that has to be `sustained`. The achieved rate goes by the last message, which is then due a second before
+/// the end of the schedule, so a pacer that wakes late doesn't lower it. In a run of one second, all messages are part of
+/// the warm-up, unless there is none.
+pub(crate) const EARLY: &str = "--arrival=burst";
 
 /// Tests all cases at the same time. For cases that mostly wait.
 pub(crate) fn at_once<T: Send>(cases: impl IntoIterator<Item = T>, test: impl Fn(T) + Sync) {
@@ -39,7 +40,6 @@ pub(crate) struct S3mq {
     command: Command,
     directory: Arc<TempDir>,
     reads_one_line: bool,
-    nice: i32,
     stdout: Option<&'static str>,
     stderr: Option<&'static str>,
     stdin: Option<String>,
@@ -58,7 +58,7 @@ pub(crate) fn by(program: &[&str], arguments: &str) -> S3mq {
     command.args(&program[1..]).args(arguments.split_whitespace()).env_clear().current_dir(directory.path());
     // No profile of whoever runs the tests, and no role of their machine.
     command.env("HOME", directory.path()).env("AWS_EC2_METADATA_DISABLED", "true");
-    S3mq { command, directory, reads_one_line: false, nice: NICE, stdout: None, stderr: None, stdin: None }
+    S3mq { command, directory, reads_one_line: false, stdout: None, stderr: None, stdin: None }
 }
 
 impl S3mq {
@@ -111,11 +111,6 @@ impl S3mq {
         self
     }
 
-    /// Schedules it before the commands of other tests. For a light command whose timing is the subject.
-    pub(crate) fn with_priority(self) -> Self {
-        Self { nice: 0, ..self }
-    }
-
     /// Closes its standard output once one line of it was read, as `head -1` does.
     pub(crate) fn read_one_line_only(mut self) -> Self {
         self.reads_one_line = true;
@@ -150,12 +145,7 @@ impl S3mq {
             file.into()
         });
         self.command.stdin(stdin).stdout(output(self.stdout)).stderr(output(self.stderr));
-        // A process inherits the nice value of the thread that starts it, and that thread can't get its old one back.
-        let start = || {
-            let _ = s3mq_system::set_thread_nice(self.nice);
-            self.command.spawn().unwrap()
-        };
-        let mut child = std::thread::scope(|scope| scope.spawn(start).join().unwrap());
+        let mut child = self.command.spawn().unwrap();
         let (sender, lines) = mpsc::channel();
         let stdout: Box<dyn Read + Send> = match child.stdout.take() {
             Some(stdout) => Box::new(stdout),
@@ -173,10 +163,14 @@ impl S3mq {
             }
             text
         });
+        let log = Arc::<Mutex<String>>::default();
+        let logged = log.clone();
         let stderr = std::thread::spawn(move || {
-            let mut bytes = Vec::new();
-            let _ = stderr.map(|mut stderr| stderr.read_to_end(&mut bytes));
-            String::from_utf8_lossy(&bytes).into_owned()
+            let Some(mut stderr) = stderr.map(BufReader::new) else { return };
+            let mut line = Vec::new();
+            while stderr.read_until(b'\n', &mut line).is_ok_and(|bytes| bytes > 0) {
+                logged.lock().unwrap().push_str(&String::from_utf8_lossy(&std::mem::take(&mut line)));
+            }
         });
         let command = self.command.get_args().map(|argument| argument.to_string_lossy().into_owned());
         Running {
@@ -184,6 +178,7 @@ impl S3mq {
             directory: self.directory,
             until: Instant::now() + DEADLINE,
             lines,
+            log,
             readers: Some((stdout, stderr)),
             child,
         }
@@ -201,7 +196,9 @@ pub(crate) struct Running {
     directory: Arc<TempDir>,
     until: Instant,
     lines: Receiver<String>,
-    readers: Option<(JoinHandle<String>, JoinHandle<String>)>,
+    /// Its standard error so far.
+    log: Arc<Mutex<String>>,
+    readers: Option<(JoinHandle<String>, JoinHandle<()>)>,
     child: Child,
 }
 
@@ -244,6 +241,17 @@ impl Running {
     #[track_caller]
     pub(crate) fn wait_for_progress(&mut self) {
         self.wait_for_event("progress", |event| event["messages"].as_u64() > Some(0));
+    }
+
+    /// Waits until its standard error has these words.
+    #[track_caller]
+    pub(crate) fn wait_for_warning(&mut self, words: &str) {
+        while !self.log.lock().unwrap().contains(words) {
+            if Instant::now() > self.until {
+                self.give_up(&format!("never said `{words}`"));
+            }
+            std::thread::sleep(Duration::from_millis(10));
+        }
     }
 
     /// Sends it a signal.
@@ -292,11 +300,12 @@ impl Running {
         let _ = self.child.kill();
         let status = self.child.wait().unwrap();
         let (stdout, stderr) = self.readers.take().unwrap();
+        stderr.join().unwrap();
         Finished {
             command: self.command.clone(),
             status,
             stdout: stdout.join().unwrap(),
-            stderr: stderr.join().unwrap(),
+            stderr: self.log.lock().unwrap().clone(),
             directory: self.directory.clone(),
         }
     }
@@ -332,10 +341,21 @@ impl Finished {
         self.check(self.status.code() == Some(code), format_args!("expected exit code {code}"))
     }
 
+    /// The lines of its standard error, without those that a slow machine causes by itself.
+    pub(crate) fn complaints(&self) -> Vec<&str> {
+        let is_of_slowness = |line: &str| {
+            let is_progress = ["producer ", "consumer: "].iter().any(|role| line.starts_with(role))
+                && line.ends_with(" messages");
+            let words = ["GETs take about 40 ms", "the store took longer than 2 s"];
+            !line.starts_with("error: ") && (is_progress || words.iter().any(|words| line.contains(words)))
+        };
+        self.stderr.lines().filter(|line| !is_of_slowness(line)).collect()
+    }
+
     /// It said one line on standard error, which has all of these words.
     #[track_caller]
     pub(crate) fn complains(&self, words: &[&str]) -> &Self {
-        let is_one_line = self.stderr.lines().count() == 1 && self.stderr.starts_with("error: ");
+        let is_one_line = matches!(self.complaints()[..], [line] if line.starts_with("error: "));
         self.check(is_one_line, "expected one line on standard error");
         for word in words {
             self.check(self.stderr.contains(word), format_args!("standard error does not say `{word}`"));

@@ -3,7 +3,7 @@
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::harness::{Finished, s3mq};
+use crate::harness::{EARLY, Finished, s3mq};
 use crate::processes::{Process, children, wait_at_most, wait_for};
 use crate::store::Store;
 
@@ -157,7 +157,7 @@ fn producers_that_share_a_rate_by_keys_have_unequal_loads_and_one_schedule() {
 #[test]
 fn a_producer_that_has_no_key_of_its_own_sends_nothing() {
     let bench = s3mq(BENCH).arg("--producers=2").arg("--tables=2").arg("--keys=1").arg("--partition-by=key");
-    let finished = bench.run();
+    let finished = bench.arg(EARLY).run();
     finished.exits(0);
     let result = result(&finished);
     let mut committed = counts(&result["producers"], "committed");
@@ -189,20 +189,6 @@ fn a_process_that_is_killed_is_named_and_none_is_left() {
         let whole = finished.files().into_iter().find(|file| !file.ends_with(".partial"));
         finished.check(whole.is_none(), format_args!("{whole:?} looks whole"));
     }
-}
-
-#[test]
-fn several_producers_of_a_table_commit_together_unless_told_otherwise() {
-    let commits = |flags: &[&str]| {
-        let bench = flags.iter().fold(s3mq(BENCH).arg("--producers=4"), |bench, flag| bench.arg(flag)).run();
-        bench.exits(0);
-        let result = result(&bench);
-        bench.check(result["consumer"]["received"] == 1_200, "all came");
-        result["producer"]["commits"].as_u64().unwrap()
-    };
-    let [together, alone, on_tables_of_their_own] =
-        [commits(&[]), commits(&["--group-commit=false"]), commits(&["--tables=4"])];
-    assert!(2 * together < alone.min(on_tables_of_their_own), "{together} {alone} {on_tables_of_their_own}");
 }
 
 #[test]

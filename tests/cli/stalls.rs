@@ -1,7 +1,6 @@
 //! A store that stops answering for a while, in every way: nothing is lost or doubled, nothing hangs, and the
 //! result says for how long it was. One that doesn't come back ends the roles in the time that was told.
 
-use std::fs;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
@@ -14,17 +13,13 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::harness::{Finished, Running, S3mq, at_once, s3mq};
-use crate::processes::{children, wait_for};
+use crate::processes::wait_for;
 use crate::store::{ACCESS_KEY, SECRET_KEY, Store};
 
 /// Attempts are given up soon, so that more than one of a request fails in a stall of a few seconds.
 const IMPATIENT: &str = "--request-timeout-seconds 1 --retry-timeout-seconds 2";
 /// Ending in time is what is promised; a busy machine gets this long.
 const LIMIT: Duration = Duration::from_secs(30);
-
-fn seconds(seconds: u64) {
-    std::thread::sleep(Duration::from_secs(seconds));
-}
 
 /// Everything that the producer committed came, once and in order.
 #[track_caller]
@@ -44,78 +39,6 @@ fn says_the_stall(of: &Finished, summary: &Value, seconds: f64) {
     of.check(stalls["count"] == 1, format_args!("not one stall: {stalls}"));
     let longest = stalls["longest_seconds"].as_f64().unwrap();
     of.check(longest >= seconds, format_args!("a stall of {longest} s, not {seconds} or more"));
-}
-
-fn bench(store: &Store, seconds: u64, options: &str) -> Running {
-    let options = format!(
-        "bench --range-start 100 --range-end 100 --range-step 1 --seconds-to-stream {seconds} \
-         --autocommit-duration-ms 100 --warmup-seconds 0 --quiet {options}"
-    );
-    store.s3mq(&options).spawn()
-}
-
-fn wait_for_rows(bench: &Running) {
-    wait_for("rows", || {
-        let text = fs::read_to_string(bench.path("benchmark-results/100.csv.partial")).ok()?;
-        (text.lines().count() > 1).then_some(())
-    });
-}
-
-fn result(bench: &Finished) -> Value {
-    let file: Value = serde_json::from_str(&bench.read("benchmark-results/100.json")).unwrap();
-    file["result"].clone()
-}
-
-#[test]
-fn a_bench_survives_a_stall_that_is_longer_than_its_drain_and_tells_of_it() {
-    let store = Store::start();
-    let bench = bench(&store, 15, &format!("--drain-timeout-seconds 3 {IMPATIENT}"));
-    wait_for_rows(&bench);
-    store.signal(Signal::STOP);
-    seconds(10);
-    store.signal(Signal::CONT);
-    let bench = bench.finish();
-    bench.exits(0);
-    let result = result(&bench);
-    nothing_is_missing(&bench, &result["consumer"], 1_500);
-    says_the_stall(&bench, &result["producer"], 9.0);
-    says_the_stall(&bench, &result["consumer"], 9.0);
-    bench.check(result["consumer"]["recovery_seconds"].is_number(), "no recovery");
-    bench.check(result["producer"]["wasted_data_puts"].as_u64() > Some(0), "no PUT was wasted");
-    bench.check(bench.stdout.contains("rate 100: the store did not answer for"), "the table does not say it");
-    // Told of while it went on.
-    bench.check(bench.stderr.contains("has not answered for 5 s"), "no warning");
-    bench.check(bench.stderr.contains("the store answers again"), "no all-clear");
-}
-
-#[test]
-fn a_stall_at_the_very_end_is_no_collapse() {
-    let store = Store::start();
-    let bench = bench(&store, 4, "--drain-timeout-seconds 4");
-    wait_for_rows(&bench);
-    let child = |role: &str| {
-        children(bench.pid()).into_iter().find(|child| child.command.split(' ').nth(1) == Some(role)).unwrap()
-    };
-    let (consumer, producer) = (child("consumer"), child("producer"));
-    // It has something left to read when its producer is through.
-    consumer.signal(Signal::STOP);
-    wait_for("the producer's end", || producer.is_gone().then_some(()));
-    store.signal(Signal::STOP);
-    consumer.signal(Signal::CONT);
-    seconds(7);
-    store.signal(Signal::CONT);
-    let bench = bench.finish();
-    bench.exits(0);
-    let result = result(&bench);
-    nothing_is_missing(&bench, &result["consumer"], 400);
-    bench.check(result["verdict"]["outcome"] != "collapsed", "it has collapsed");
-    // A request that was on its way when the consumer was stopped counts as a second stall.
-    let stalls = &result["consumer"]["store_stalls"];
-    bench.check(
-        matches!(stalls["count"].as_u64(), Some(1 | 2)) && stalls["longest_seconds"].as_f64() >= Some(6.0),
-        stalls,
-    );
-    bench.check(result["consumer"]["recovery_seconds"].is_null(), "nothing was due after it");
 }
 
 /// A server on one port that can be killed and started again with the objects it had.
@@ -151,7 +74,7 @@ impl Phoenix {
     fn dies_for(&mut self, for_seconds: u64, meanwhile: Meanwhile) {
         self.store = None;
         let stand_in = StandIn::start(self.address, meanwhile);
-        seconds(for_seconds);
+        std::thread::sleep(Duration::from_secs(for_seconds));
         drop(stand_in);
         self.rise();
     }
@@ -233,21 +156,21 @@ fn a_store_that_stalls_while_the_table_is_opened_is_waited_for() {
     let store = Store::start();
     store.signal(Signal::STOP);
     let both = format!("--lake-path queue --autocommit-duration-ms 100 --no-preflight {IMPATIENT}");
-    let consumer = store.s3mq(&format!("consumer {both}")).spawn();
-    let producer = store.s3mq(&format!("producer --rate 100 --messages 100 {both}")).spawn();
-    seconds(5);
+    let mut roles = ["consumer", "producer --rate 100 --messages 100"]
+        .map(|role| store.s3mq(&format!("{role} {both}")).spawn());
+    roles.iter_mut().for_each(|role| role.wait_for_warning("has not answered for 5 s"));
     store.signal(Signal::CONT);
-    producer.finish().exits(0);
-    let consumer = consumer.finish();
-    consumer.exits(0);
+    let [consumer, producer] = roles.map(Running::finish);
+    for role in [&consumer, &producer] {
+        role.exits(0).check(role.stderr.contains("the store answers again"), "no all-clear");
+    }
     nothing_is_missing(&consumer, &consumer.event("consumed"), 100);
 }
 
 #[test]
 fn a_store_that_never_answers_again_ends_the_roles_when_told() {
     let store = Store::start();
-    // Twice as long is beyond the limit.
-    let both = format!("--lake-path queue --stall-timeout-seconds 17 --quiet {IMPATIENT}");
+    let both = format!("--lake-path queue --stall-timeout-seconds 3 --quiet {IMPATIENT}");
     let start = |role: &str| store.s3mq(&format!("{role} {both}")).spawn();
     let mut consumer = start("consumer");
     let producer = start("producer --rate 100 --seconds-to-stream 50");
@@ -258,7 +181,7 @@ fn a_store_that_never_answers_again_ends_the_roles_when_told() {
         role.exits(1);
         // After warnings on the way.
         let last = role.stderr.lines().last().unwrap_or_default();
-        for words in ["error: ", "has not answered for 17 s", "s3://s3mq/queue", "--stall-timeout-seconds"] {
+        for words in ["error: ", "has not answered for 3 s", "s3://s3mq/queue", "--stall-timeout-seconds"] {
             role.check(last.contains(words), format_args!("the last line does not say `{words}`"));
         }
         role.check(role.event("failed")["exit_code"] == 1, "the event says otherwise");
@@ -271,16 +194,18 @@ fn a_checkpoint_that_meets_a_stall_harms_nobody() {
     let both = format!("--lake-path queue --autocommit-duration-ms 20 {IMPATIENT}");
     let consumer = store.s3mq(&format!("consumer {both}")).spawn();
     // One is nearly always running.
-    let producer = format!("producer --rate 500 --seconds-to-stream 8 --checkpoint-interval 2 {both}");
+    let producer = format!("producer --rate 500 --seconds-to-stream 50 --checkpoint-interval 2 {both}");
     let mut producer = store.s3mq(&producer).spawn();
     producer.wait_for_event("mark", |mark| mark["outcome"] == "made");
     store.signal(Signal::STOP);
-    seconds(5);
+    producer.wait_for_warning("has not answered for 5 s");
     store.signal(Signal::CONT);
+    // What was due in the stall.
+    producer.wait_for_event("progress", |event| event["messages"].as_u64() > Some(2_500));
+    producer.signal(Signal::TERM);
     let (producer, consumer) = (producer.finish(), consumer.finish());
-    producer.exits(0);
-    consumer.exits(0);
-    nothing_is_missing(&consumer, &consumer.event("consumed"), 4_000);
+    let committed = producer.exits(130).event("produced")["committed"].as_u64().unwrap();
+    nothing_is_missing(consumer.exits(0), &consumer.event("consumed"), committed);
 }
 
 #[test]

@@ -1,0 +1,69 @@
+//! Whether the measuring is right: time that is added to one kind of request shows in the stage that waits for it, and
+//! nowhere else.
+
+use s3mq_queue::storage::{Store, Trip, round_trips_of};
+
+use super::clock;
+use super::tables::{Bench, Finished};
+use crate::transport::delta::floor;
+
+const DELAY_MS: u32 = 60;
+/// A step of the clock.
+const ERROR_MS: f64 = 1.0;
+
+/// The commit interval is longer than two delays, so that nothing queues up behind a delayed request.
+fn bench() -> Bench {
+    let flags = "--seconds-to-stream 2 --autocommit-duration-ms 200 --poll fixed --poll-interval-ms 5";
+    Bench::at(100, flags).unhedged()
+}
+
+/// The name and the mean of each stage, in milliseconds.
+fn stages(finished: &Finished) -> Vec<(&str, f64)> {
+    let consumer = &finished.result["consumer"];
+    let stages = consumer["stages"].as_array().unwrap().iter().map(|stage| {
+        assert_eq!((&stage["count"], stage["negative"].as_u64()), (&consumer["latency"]["count"], Some(0)));
+        (stage["stage"].as_str().unwrap(), stage["mean_us"].as_f64().unwrap() / 1e3)
+    });
+    let stages: Vec<_> = stages.collect();
+    let sum_us = stages.iter().map(|(_, ms)| ms * 1e3).sum::<f64>();
+    finished.has("/consumer/latency/mean_us", sum_us - 1.0..=sum_us + 1.0);
+    assert_eq!(stages.len(), 10);
+    stages
+}
+
+#[test]
+fn a_delay_moves_the_stage_that_waits_for_it_and_no_other() {
+    let (baseline, delay) = (bench().run(), f64::from(DELAY_MS));
+    for (method, key, waiting, most_ms) in [
+        ("PUT", "*/part-*.parquet", "stored", delay),
+        ("PUT", "*/_delta_log/*.json", "discovered", delay),
+        // A GET that comes too early is answered a delay later, and only then is the entry asked for again.
+        ("GET", "*/_delta_log/*.json", "discovered", 2.0 * delay),
+        ("GET", "*/part-*.parquet", "fetched", delay),
+        ("LIST", "*", "none", 0.0),
+    ] {
+        let delayed = bench().delaying(method, key, DELAY_MS).run();
+        for ((stage, before_ms), (_, after_ms)) in stages(&baseline).into_iter().zip(stages(&delayed)) {
+            let (least_ms, most_ms) = if stage == waiting { (delay, most_ms) } else { (0.0, 0.0) };
+            let moved_ms = after_ms - before_ms;
+            let is_right = (least_ms - ERROR_MS..=most_ms + ERROR_MS).contains(&moved_ms);
+            assert!(is_right, "{method} {key}: {stage} moved by {moved_ms:.1} ms");
+        }
+    }
+}
+
+/// Nagle's algorithm at the store: a small answer waits for the client's delayed acknowledgement, some 40 ms.
+#[test]
+fn a_store_that_holds_small_answers_back_is_recognised() {
+    // One that is slow at everything isn't.
+    for (methods, is_recognised) in [("'GET'", true), ("['GET', 'PUT']", false)] {
+        let bench = bench().rule(&format!("method = {methods}\naction = 'delay'\ndelay_ms = 41"));
+        let trips = clock::run(async {
+            let (_server, store) = bench.serve().await;
+            let (store, prefix) = (Store::connect(store).await.unwrap(), "t".parse().unwrap());
+            round_trips_of(&[Trip::Put, Trip::Get], &store, &prefix, 5, 1024, std::future::pending()).await
+        });
+        let advice = floor::advice(&trips.unwrap().unwrap());
+        assert_eq!(advice.is_some_and(|advice| advice.contains("TCP_NODELAY")), is_recognised, "{methods}");
+    }
+}

@@ -1,0 +1,164 @@
+//! One rate over Delta tables on the embedded store, on a paused clock. A request takes a millisecond at most, unless a
+//! fault rule delays it.
+
+use std::sync::Mutex;
+
+use s3mq_queue::storage::{self, Store};
+use s3mq_server::{Faults, Server};
+use serde_json::Value;
+
+use super::*;
+use crate::model::units::Seconds;
+use crate::transport::delta::{Table, Tables};
+
+pub(super) struct Bench {
+    pub(super) rate: Rate,
+    pub(super) info: RunInfo,
+    rules: String,
+}
+
+impl Bench {
+    pub(super) fn at(rate: u32, flags: &str) -> Self {
+        // Checkpoints are made by processes.
+        let info = info_of(&format!("--checkpoint-interval 0 {flags}"));
+        Self { rate: rate.to_string().parse().unwrap(), info, rules: String::new() }
+    }
+
+    /// Adds a fault rule. Its times count from about 50 ms before the first message is due.
+    pub(super) fn rule(mut self, rule: &str) -> Self {
+        self.rules += &format!("[[rule]]\n{rule}\n");
+        self
+    }
+
+    /// Delays the requests that match, once the tables are open.
+    pub(super) fn delaying(self, method: &str, key: &str, ms: u32) -> Self {
+        self.rule(&format!(
+            "method = '{method}'\nkey = '{key}'\nafter = 0.04\naction = 'delay'\ndelay_ms = {ms}"
+        ))
+    }
+
+    pub(super) fn drain_seconds(mut self, seconds: u32) -> Self {
+        self.info.deadlines.drain_timeout_seconds = Seconds::whole(seconds.into());
+        self
+    }
+
+    pub(super) fn unhedged(mut self) -> Self {
+        self.info.hedging = false;
+        self
+    }
+
+    /// Runs it to its end, which it must reach.
+    pub(super) fn run(&self) -> Finished {
+        let (steps, error, failures) = clock::run(self.sweep());
+        assert!(error.is_empty(), "{error}: {failures:?}");
+        let file: Value = serde_json::from_slice(&output::rate_json(&self.info, &steps[0])).unwrap();
+        Finished {
+            result: file["result"].clone(),
+            summary: output::summary_json(&self.info, &steps[0]).into(),
+            text: output::findings::of_sweep(&self.info, &steps).unwrap(),
+        }
+    }
+
+    /// Runs it until all roles have ended. Returns those that failed.
+    pub(super) fn failures(&self) -> Vec<Failed> {
+        clock::run(self.sweep()).2
+    }
+
+    /// Starts the store.
+    pub(super) async fn serve(&self) -> (Server, storage::Config) {
+        let faults = (!self.rules.is_empty()).then(|| Faults::parse(&self.rules).unwrap());
+        let server = s3mq_server::Config { faults, ..s3mq_server::Config::in_memory("s3mq") };
+        let server = Server::start(server).await.unwrap();
+        let (keys, timeouts) = (server.credentials(), self.info.deadlines.requests);
+        let store =
+            storage::Config::of_server(&server.endpoint(), "s3mq", &keys.access_key, &keys.secret_key);
+        let store = store.unwrap().with_timeouts(
+            timeouts.request_timeout_seconds.as_duration(),
+            timeouts.retry_timeout_seconds.as_duration(),
+            timeouts.stall_timeout_seconds.as_duration(),
+        );
+        (server, store)
+    }
+
+    async fn sweep(&self) -> (Vec<StepReport>, String, Vec<Failed>) {
+        let (server, store) = self.serve().await;
+        let tables =
+            Tables::new(Store::connect(store.clone()).await.unwrap(), "t".parse().unwrap(), Some(server));
+        let (began, failures) = (Instant::now(), Arc::new(Mutex::new(Vec::new())));
+        let launcher = Fake(|actor: Actor| {
+            let (store, failures) = (store.clone(), failures.clone());
+            async move {
+                let (kind, path) = (actor.role.kind, actor.role.topic.parse().unwrap());
+                let store = Store::connect(store).await.unwrap().with_hedging(actor.role.info.hedging);
+                let table = Table::new(&store, &path, Vec::new()).unwrap();
+                // The bench would end the other roles as soon as it noticed.
+                let _unnoticed = actor.connection();
+                if let Err(failure) = Box::pin(actor.play_on(&table)).await {
+                    let seconds = began.elapsed().as_secs_f64();
+                    failures.lock().unwrap().push(Failed { kind, seconds, message: failure.message });
+                    sleep(Duration::from_secs(5)).await;
+                }
+            }
+        });
+        let directory = tempfile::tempdir().unwrap();
+        let config =
+            Config { rates: vec![self.rate], info: self.info.clone(), ..config_of("", directory.path()) };
+        let (steps, error) = run_sweep(&config, &tables, &launcher, &CancellationToken::new()).await;
+        (steps, error, std::mem::take(&mut failures.lock().unwrap()))
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Failed {
+    pub(super) kind: Kind,
+    /// Since the start of the store.
+    pub(super) seconds: f64,
+    pub(super) message: String,
+}
+
+/// A rate as users see it.
+pub(super) struct Finished {
+    /// Of its JSON file.
+    pub(super) result: Value,
+    /// Its line of `--json`.
+    pub(super) summary: Value,
+    text: String,
+}
+
+impl Finished {
+    /// The number at this JSON pointer of the result.
+    #[track_caller]
+    pub(super) fn number(&self, pointer: &str) -> f64 {
+        let Some(number) = self.result.pointer(pointer).and_then(Value::as_f64) else {
+            panic!("no number at {pointer} of {}", self.result)
+        };
+        number
+    }
+
+    #[track_caller]
+    pub(super) fn has(&self, pointer: &str, range: std::ops::RangeInclusive<f64>) {
+        let number = self.number(pointer);
+        assert!(range.contains(&number), "{pointer} is {number}, not {range:?}\n{}", self.text);
+    }
+
+    #[track_caller]
+    pub(super) fn says(&self, words: &str) {
+        assert!(self.text.contains(words), "`{words}` is not in\n{}", self.text);
+    }
+
+    #[track_caller]
+    pub(super) fn is(&self, outcome: &str) {
+        assert_eq!(self.result["verdict"]["outcome"], outcome, "{}", self.result["verdict"]);
+    }
+
+    /// Each message came once and in order.
+    #[track_caller]
+    pub(super) fn received(&self, messages: u64) {
+        assert_eq!(self.result["consumer"]["received"], messages);
+        for stream in self.result["consumer"]["integrity"]["streams"].as_array().unwrap() {
+            for wrong in ["lost", "duplicated", "out_of_order", "beyond_end"] {
+                assert_eq!(stream[wrong], 0, "{stream}");
+            }
+        }
+    }
+}
