@@ -1,14 +1,17 @@
 //! `s3mq bench --assert` and `--slo`.
 
-use crate::harness::{at_once, s3mq};
+use crate::harness::{EARLY, at_once, s3mq};
 
-const BENCH: &str = "bench --range-start 1000 --range-end 2000 --range-step 1000 --seconds-to-stream 2 \
+const BENCH: &str = "bench --range-start 1000 --range-end 2000 --range-step 1000 --seconds-to-stream 1 \
                      --autocommit-duration-ms 50 --warmup-seconds 0 --quiet";
 
 #[test]
 fn a_bench_fails_where_a_rate_is_not_as_it_should_be() {
     let asserting = |assertions: &[&str]| {
-        assertions.iter().fold(s3mq(BENCH), |bench, assertion| bench.arg("--assert").arg(assertion)).run()
+        assertions
+            .iter()
+            .fold(s3mq(BENCH).arg(EARLY), |bench, assertion| bench.arg("--assert").arg(assertion))
+            .run()
     };
     asserting(&["sustained", "p50<60s", "lost=0", "2000:cost<1000000"]).exits(0);
     let one = asserting(&["p50<60s", "2000:p99<1ms"]);
@@ -42,7 +45,8 @@ fn what_no_run_could_meet_is_refused_before_it_starts() {
 fn the_objective_of_a_file_counts_in_every_command() {
     at_once(["slo = 'cost<0.01'", "assert = ['cost<0.01']"], |objective| {
         let run = |command: &str| {
-            let command = s3mq(command).args(["--config=topic.toml", "--seconds-to-stream=1", "--quiet"]);
+            let command =
+                s3mq(command).args(["--config=topic.toml", "--seconds-to-stream=1", "--quiet", EARLY]);
             std::fs::write(command.path("topic.toml"), objective).unwrap();
             command.run()
         };

@@ -51,8 +51,9 @@ fn a_checkpoint_survives_a_stall_that_is_longer_than_a_request_is_retried() {
     let store = Store::start();
     store.s3mq("producer --lake-path short --rate max --messages 5").run().exits(0);
     store.signal(Signal::STOP);
-    let checkpoint = store.s3mq(&format!("checkpoint --lake-path short --at-version 1 {IMPATIENT}")).spawn();
-    std::thread::sleep(Duration::from_secs(5));
+    let mut checkpoint =
+        store.s3mq(&format!("checkpoint --lake-path short --at-version 1 {IMPATIENT}")).spawn();
+    checkpoint.wait_for_warning("has not answered for 5 s");
     store.signal(Signal::CONT);
     checkpoint.finish().exits(0);
 }

@@ -6,7 +6,7 @@ use std::fs;
 use serde_json::Value;
 
 use crate::decide::recompute;
-use crate::harness::{Finished, s3mq};
+use crate::harness::{EARLY, Finished, s3mq};
 
 const BENCH: &str = "bench --rate 3000 --seconds-to-stream 1 --autocommit-duration-ms 50 --quiet";
 
@@ -117,33 +117,34 @@ fn runs_that_were_made_differently_are_refused() {
 
 #[test]
 fn a_repeated_bench_is_a_set_and_can_be_held_against_another() {
-    let first = s3mq(BENCH).arg("--repeat=2").run();
+    let bench = || s3mq(BENCH).arg(EARLY);
+    let first = bench().arg("--repeat=2").run();
     first.exits(0).check(first.stdout.contains("2 of 2"), "sustained in both runs");
     for run in ["1", "2"] {
         first.read(&format!("benchmark-results/{run}/3000.json"));
     }
-    let again = s3mq(BENCH).arg("--output-dir=new").in_directory_of(&first).run();
+    let again = bench().arg("--output-dir=new").in_directory_of(&first).run();
     again.exits(0);
-    let second = s3mq(BENCH)
+    let second = bench()
         .args(["--repeat=2", "--output-dir=new"])
         .arg("--baseline=benchmark-results")
         .in_directory_of(&first)
         .run();
     second.exits(0).check(second.stdout.contains("can't tell"), "the comparison");
     second.check(!second.files().contains(&"new/3000.json".to_owned()), "an older result is still there");
-    s3mq(BENCH)
+    bench()
         .arg("--baseline=benchmark-results")
         .in_directory_of(&first)
         .run()
         .exits(2)
         .complains(&["--baseline", "--output-dir"]);
-    s3mq(BENCH)
+    bench()
         .args(["--baseline=benchmark-results", "--output-dir=other", "--message-size=99"])
         .in_directory_of(&first)
         .run()
         .exits(2)
         .check(!first.files().iter().any(|file| file.starts_with("other/3000")), "it ran all the same");
-    s3mq(BENCH)
+    bench()
         .args(["--baseline=benchmark-results", "--fail-on=p99>10%", "--output-dir=other"])
         .in_directory_of(&first)
         .run()

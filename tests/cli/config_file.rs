@@ -4,15 +4,16 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::harness::s3mq;
+use crate::harness::{EARLY, s3mq};
 
 const FILE: &str = "rate = '1k'\nseconds-to-stream = 1\nautocommit-duration-ms = 50\nmessage-size = 100\nquiet = true\n\
                     tag = ['network=10G', 'who=me']\nassert = 'sustained'\n";
 
 #[test]
 fn options_come_from_a_file_and_a_flag_goes_before_it() {
-    let bench =
-        s3mq("bench --config bench.toml --message-size 200 --json").env("S3MQ_SECONDS_TO_STREAM", "2");
+    let bench = s3mq("bench --config bench.toml --message-size 200 --json")
+        .arg(EARLY)
+        .env("S3MQ_SECONDS_TO_STREAM", "2");
     fs::write(bench.path("bench.toml"), FILE).unwrap();
     let finished = bench.run();
     finished.exits(0).check(finished.stdout.lines().count() == 1, "a line for each rate");
@@ -63,8 +64,9 @@ fn a_file_that_can_not_be_meant_is_refused() {
 
 #[test]
 fn a_bench_goes_on_where_it_was_interrupted() {
-    let sweep =
-        "bench --range-start 100 --range-step 100 --seconds-to-stream 1 --autocommit-duration-ms 50 --quiet";
+    let sweep = format!(
+        "bench --range-start 100 --range-step 100 --seconds-to-stream 1 --autocommit-duration-ms 50 --quiet {EARLY}"
+    );
     let first = s3mq(&format!("{sweep} --range-end 200")).run();
     first.exits(0);
     let before = first.read("benchmark-results/200.json");

@@ -68,7 +68,9 @@ fn a_server_that_runs_out_of_file_descriptors_says_it_once() {
         line.strip_prefix("export MINIO_S3_ENDPOINT=").map(|url| url.trim_start_matches("http://").to_owned())
     });
     let held: Vec<_> = (0..40).filter_map(|_| std::net::TcpStream::connect(&endpoint).ok()).collect();
-    std::thread::sleep(std::time::Duration::from_secs(2));
+    server.wait_for_warning("file");
+    // It tries again every 50 ms.
+    std::thread::sleep(std::time::Duration::from_millis(500));
     drop(held);
     server.signal(Signal::TERM);
     let finished = server.finish();

@@ -70,7 +70,7 @@ fn credentials_that_expire_in_the_middle_of_a_run_end_it_at_once_by_name() {
             ],
         );
         // Beside it, at most that the table couldn't be deleted; and nothing of what AWS alone has.
-        let lines = finished.stderr.lines().count();
+        let lines = finished.complaints().len();
         finished.check(lines <= 2 && !finished.stderr.contains("SSO"), format_args!("{lines} lines"));
     });
 }

@@ -2,6 +2,7 @@
 
 use std::net::TcpListener;
 
+use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::gateway::{AUTHORITY, Gateway, answer, refusal, tls_door, tls_door_on};
@@ -17,23 +18,30 @@ const COMMANDS: [&str; 6] = [
     BENCH,
     "preload --lake-path queue --versions 3 --quiet",
     "checkpoint --lake-path queue --at-version 2",
-    "producer --lake-path queue --rate max --messages 10 --checkpoint-interval 2",
+    "producer --lake-path queue --rate 2 --seconds-to-stream 55 --autocommit-duration-ms 10 --checkpoint-interval 2",
     "consumer --lake-path queue",
 ];
 
 /// Every command works with what `change` makes of it.
 fn every_command_works(store: &Store, change: impl Fn(S3mq) -> S3mq) -> Vec<Finished> {
     let run = |command: &&str| {
-        let finished = change(store.s3mq(command)).run();
-        finished.exits(0);
+        let mut running = change(store.s3mq(command)).spawn();
+        let is_producer = command.starts_with("producer");
+        if is_producer {
+            // A process of its own makes it, which has to reach the store too.
+            let mark = running.wait_for_event("mark", |mark| mark["outcome"] != "skipped");
+            assert_eq!(mark["outcome"], "made");
+            running.signal(Signal::TERM);
+        }
+        let finished = running.finish();
+        finished.exits(if is_producer { 130 } else { 0 });
         finished
     };
     let all: Vec<_> = COMMANDS.iter().map(run).collect();
-    // Ten of the producer, and three of the preload, whose end the producer's is.
-    let consumed = all.iter().find(|finished| finished.stdout.contains("\"event\":\"consumed\"")).unwrap();
-    consumed.check(consumed.event("consumed")["received"] == 13, "not all was received");
-    let produced = all.iter().find(|finished| finished.stdout.contains("\"event\":\"produced\"")).unwrap();
-    produced.check(produced.event("produced")["checkpoints"]["made"] == 1, "no checkpoint was made");
+    let [.., producer, consumer] = &all[..] else { unreachable!() };
+    // With three of the preload, whose end the producer's is.
+    let sent = producer.event("produced")["committed"].as_u64().unwrap() + 3;
+    consumer.check(consumer.event("consumed")["received"] == sent, "not all was received");
     all
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use rustix::process::{Signal, getpid, set_child_subreaper};
 use serde_json::Value;
 
-use crate::harness::{Finished, Running, at_once, s3mq};
+use crate::harness::{EARLY, Finished, Running, at_once, s3mq};
 use crate::processes::{Process, children, wait_at_most, wait_for};
 use crate::store::Store;
 
@@ -251,13 +251,14 @@ fn a_reader_that_goes_away_is_nobodys_failure() {
     {
         let finished = s3mq(command).read_one_line_only().run();
         finished.exits(0);
-        finished.check(finished.stderr.is_empty(), "it complains");
+        finished.check(finished.complaints().is_empty(), "it complains");
     }
 }
 
 #[test]
 fn logging_at_its_loudest_blocks_nothing() {
-    let bench = "bench --range-start 200 --range-end 200 --range-step 1 --seconds-to-stream 2 --autocommit-duration-ms 20";
+    // The requests of a preload are as many on every machine.
+    let bench = "bench --rate 200 --seconds-to-stream 1 --preload-versions 10 --checkpoint-interval 0";
     let finished = s3mq(bench).env("RUST_LOG", "trace").run();
     finished.exits(0);
     for role in ["[consumer]", "[producer]"] {
@@ -276,8 +277,8 @@ fn an_interrupted_search_or_set_of_runs_keeps_what_is_finished() {
         ("tune --rate 1000 --commit-intervals 50,100,200", "tune-results"),
         ("bench --rate 1000 --repeat 9 --autocommit-duration-ms 50", "benchmark-results"),
     ] {
-        let mut running = s3mq(&format!("{command} --seconds-to-stream 2 --quiet")).spawn();
-        running.wait_for_line("a finished rate", |line| line.ends_with("  sustained").then_some(()));
+        let mut running = s3mq(&format!("{command} --seconds-to-stream 2 --quiet {EARLY}")).spawn();
+        running.wait_for_line("a finished rate", |line| line.contains("  sustained").then_some(()));
         running.signal(Signal::INT);
         let finished = running.finish_within(NOTICED);
         finished.exits(130).complains(&["interrupted"]);

@@ -46,16 +46,12 @@ fn a_bench_on_preloaded_tables_measures_nothing_of_the_preload() {
             finished.check(opened.as_f64() > Some(0.0), format_args!("opened in {opened}"));
         }
         let marks = result["marks"].as_array().unwrap();
-        let made = marks.iter().filter(|mark| mark["outcome"] == "made");
-        let bytes_are_counted = made.clone().all(|mark| count(&mark["bytes"]) > 0);
-        finished.check(bytes_are_counted, format_args!("{marks:?}"));
-        let made: Vec<_> = made.map(|mark| count(&mark["version"])).collect();
-        // A hundred commits after version 145.
-        finished.check(made.first() == Some(&150), format_args!("checkpoints of {made:?}"));
-        finished.check(
-            count(&producer["checkpoints"]["made"]) == made.len() as u64,
-            format_args!("{made:?}, {}", producer["checkpoints"]),
-        );
+        // Whether a checkpoint is finished by the end of the rate is up to the machine.
+        let first = marks.iter().map(|mark| count(&mark["version"])).min();
+        finished.check(first == Some(150), format_args!("{marks:?}"));
+        let made = marks.iter().filter(|mark| mark["outcome"] == "made").count();
+        let counts = &producer["checkpoints"];
+        finished.check(counts["made"] == made && counts["failed"] == 0, format_args!("{marks:?}, {counts}"));
         let timeline = rows(&finished, &format!("{rate}.intervals.csv"));
         let begun: u64 = timeline.iter().map(|row| row["checkpoints"].parse::<u64>().unwrap()).sum();
         let marked = marks.iter().filter(|mark| mark["outcome"] != "skipped").count();
@@ -73,6 +69,19 @@ fn a_bench_on_preloaded_tables_measures_nothing_of_the_preload() {
             finished.check(row[column].parse::<f64>().is_ok_and(|seconds| seconds > 0.0), column);
         }
     }
+}
+
+#[test]
+fn a_producer_makes_the_next_checkpoint_of_a_preloaded_table() {
+    let store = Store::start();
+    let table = "--lake-path aged --checkpoint-interval 50";
+    store.s3mq(&format!("preload {table} --versions 130 --quiet")).run().exits(0);
+    let producer = format!("producer {table} --rate 20 --seconds-to-stream 50 --autocommit-duration-ms 50");
+    let mark = store.s3mq(&producer).spawn().wait_for_event("mark", |mark| mark["outcome"] != "skipped");
+    assert!(
+        mark["outcome"] == "made" && mark["version"] == 150 && mark["bytes"].as_u64() > Some(0),
+        "{mark}"
+    );
 }
 
 #[test]

@@ -20,10 +20,20 @@ fn a_table_is_maintained_until_interrupted() {
     maintain.finish().exits(130);
 }
 
+#[test]
+fn a_producer_removes_its_old_messages() {
+    let store = Store::start();
+    let mut producer =
+        store.s3mq("producer --lake-path kept --rate 1 --seconds-to-stream 55 --retention 10s").spawn();
+    let mut expired = || producer.wait_for_event("maintained", |_| true)["expired_files"].as_u64().unwrap();
+    assert_eq!(expired(), 0, "the first round is after 5 s");
+    while expired() == 0 {}
+}
+
 /// It also outlasts the idle threads of the runtime (10 s), whose end sends the children their parent-death signal.
 #[test]
-fn a_bench_removes_old_messages_and_counts_what_that_costs() {
-    let finished = s3mq("bench --rate 600 --seconds-to-stream 20 --autocommit-duration-ms 250 --quiet")
+fn a_bench_maintains_its_tables_and_counts_what_that_costs() {
+    let finished = s3mq("bench --rate 600 --seconds-to-stream 15 --autocommit-duration-ms 500 --quiet")
         .arg("--producers=2")
         .arg("--tables=2")
         .arg("--retention=10s")
@@ -31,11 +41,9 @@ fn a_bench_removes_old_messages_and_counts_what_that_costs() {
     finished.exits(0);
     let text = finished.read("benchmark-results/600.json");
     let result = serde_json::from_str::<Value>(&text).unwrap()["result"].take();
-    finished.check(result["consumer"]["received"] == 12_000, "all came");
-    let rounds = result["retention"].as_array().unwrap();
-    let expired: Vec<_> = rounds.iter().map(|round| round["expired_files"].as_u64().unwrap()).collect();
-    // Of each table, 5 s after its last one ended. The second may find a few old files, depending on how long the first took.
-    finished.check(matches!(expired[..], [0, 0, .., 5..=u64::MAX, 5..=u64::MAX]), &result["retention"]);
+    finished.check(result["consumer"]["received"] == 9_000, "all came");
+    // One of each table after 5 s, and perhaps others.
+    finished.check((2..=6).contains(&result["retention"].as_array().unwrap().len()), &result["retention"]);
     finished.check(result["cost"]["retention_usd_per_month"].as_f64() > Some(0.0), &result["cost"]);
     finished.check(finished.stdout.contains("rate 600: retention comes on top"), "what it costs");
 }

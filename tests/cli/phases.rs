@@ -33,7 +33,8 @@ const DEEDS: [Deed; 4] =
 
 /// A phase: the options that make it last, and how to tell that a bench is in it, given which process is meant.
 struct Phase {
-    options: &'static str,
+    /// They get the seconds to stream.
+    options: fn(u32) -> String,
     /// A fault rule's matcher and delay; empty where nothing is delayed.
     delayed: &'static str,
     targets: &'static [Target],
@@ -51,10 +52,12 @@ impl Phase {
     }
 
     fn survives(&self, target: Target, deed: Deed) {
+        // A bench that is to be ended must not end by itself before.
+        let seconds = if deed == Deed::StopForAWhile { 3 } else { 50 };
         let bench = s3mq(&format!(
             "bench --range-start 100 --range-end 100 --range-step 1 --data-dir data \
              --autocommit-duration-ms 100 --quiet {}",
-            self.options
+            (self.options)(seconds)
         ));
         let bench = if self.delayed.is_empty() { bench } else { bench.delaying(self.delayed) };
         let mut bench = bench.spawn();
@@ -132,7 +135,7 @@ fn has_data(bench: &Running) -> bool {
 fn while_it_opens() {
     static OPENING: Phase = Phase {
         // Whoever opens a table lists it.
-        options: "--seconds-to-stream 3",
+        options: |seconds| format!("--seconds-to-stream {seconds}"),
         delayed: "method = 'LIST'\ndelay_ms = 700",
         targets: &[Bench, Consumer, Producer],
         reached: is_there,
@@ -143,7 +146,7 @@ fn while_it_opens() {
 #[test]
 fn while_it_warms_up() {
     static WARM_UP: Phase = Phase {
-        options: "--seconds-to-stream 3 --warmup-seconds 2.9",
+        options: |seconds| format!("--seconds-to-stream {seconds} --warmup-seconds {}.9", seconds - 1),
         delayed: "",
         targets: &[Bench, Consumer, Producer],
         reached: |bench, _| has_data(bench),
@@ -154,7 +157,7 @@ fn while_it_warms_up() {
 #[test]
 fn while_it_streams() {
     static STREAMING: Phase = Phase {
-        options: "--seconds-to-stream 3 --warmup-seconds 0",
+        options: |seconds| format!("--seconds-to-stream {seconds} --warmup-seconds 0"),
         delayed: "",
         targets: &[Bench, Consumer, Producer],
         reached: |bench, _| {
@@ -168,7 +171,7 @@ fn while_it_streams() {
 #[test]
 fn while_it_drains() {
     static DRAINING: Phase = Phase {
-        options: "--seconds-to-stream 3",
+        options: |_| "--seconds-to-stream 3".to_owned(),
         delayed: "method = 'GET'\nkey = '*.parquet'\ndelay_ms = 3_000",
         // The producer is through.
         targets: &[Bench, Consumer],

@@ -4,14 +4,14 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::harness::s3mq;
+use crate::harness::{EARLY, s3mq};
 
 const BENCH: &str = "bench --range-start 500 --range-end 1000 --range-step 500 --seconds-to-stream 2 \
                      --autocommit-duration-ms 50 --quiet";
 
 #[test]
 fn a_report_has_the_answer_and_the_figures_of_the_results() {
-    let bench = s3mq(BENCH).args(["--broker-cost-per-month=400", "--slo=p50<60s"]).run();
+    let bench = s3mq(BENCH).args(["--broker-cost-per-month=400", "--slo=p50<60s", EARLY]).run();
     bench.exits(0);
     let report = s3mq("report -o page.html").in_directory_of(&bench).run();
     report.exits(0).check(report.stdout.contains("1,000 messages/s are sustained"), "the answer");

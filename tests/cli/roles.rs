@@ -171,18 +171,20 @@ fn a_consumer_that_starts_at_a_version_receives_what_is_there_from_it_on() {
 fn what_a_stream_held_before_the_version_that_a_consumer_starts_at_is_not_lost() {
     let store = Store::start();
     let mut producer = store
-        .s3mq("producer --lake-path midway --rate 1000 --messages 5000 --autocommit-duration-ms 20")
+        .s3mq("producer --lake-path midway --rate 1000 --messages 50000 --autocommit-duration-ms 20")
         .spawn();
     producer.wait_for_event("progress", |event| event["messages"].as_u64() > Some(500));
     let mut late = store.s3mq("consumer --lake-path midway --start latest").spawn();
     late.wait_for_event("ready", |_| true);
-    producer.finish().exits(0);
+    late.wait_for_progress();
+    producer.signal(Signal::TERM);
+    let sent = producer.finish().exits(130).event("produced")["committed"].as_u64();
     let second = store.s3mq("consumer --lake-path midway --start 2").run();
     for consumer in [late.finish(), second] {
         consumer.exits(0);
         let consumed = consumer.event("consumed");
         let stream = &consumed["integrity"]["streams"][0];
-        consumer.check(consumed["received"].as_u64() < Some(5000), "it did not start midway");
+        consumer.check(consumed["received"].as_u64() < sent, "it did not start midway");
         consumer.check(consumed["received"] == stream["received"] && stream["lost"] == 0, stream);
     }
 }
@@ -306,7 +308,7 @@ fn an_end_while_another_producer_sends_is_no_success() {
         let command = "producer --lake-path two --rate 400 --autocommit-duration-ms 50";
         store.s3mq(&format!("{command} --producer-id {id} --messages {messages}")).spawn()
     };
-    let long = producer(1, 2000);
+    let long = producer(1, 20_000);
     // Those that had committed nothing yet could be of an earlier run.
     wait_for("a commit", || store.keys().iter().any(|key| key.ends_with("01.json")).then_some(()));
     let short = producer(0, 400);
@@ -318,9 +320,10 @@ fn an_end_while_another_producer_sends_is_no_success() {
     ended.check(consumed["open_streams"][0]["producer"] == 1, "not named");
     ended.check(ended.files() == ["rows.csv.partial"], "a result that looks whole");
     short.finish().exits(0);
-    long.finish().exits(0);
+    long.signal(Signal::TERM);
+    let sent = long.finish().exits(130).event("produced")["committed"].as_u64().unwrap() + 400;
     let whole = store.s3mq(&format!("{consumer} --producers 2")).run();
-    whole.exits(0).check(whole.event("consumed")["received"] == 2400, "not all came");
+    whole.exits(0).check(whole.event("consumed")["received"] == sent, "not all came");
 }
 
 /// What another producer sends would be in the figures of a bench.

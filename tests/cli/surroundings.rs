@@ -37,7 +37,9 @@ fn a_binary_that_is_replaced_while_it_runs_is_gone_on_with() {
         let result: Value =
             serde_json::from_str(&finished.read(&format!("benchmark-results/{rate}.json"))).unwrap();
         let checkpoints = &result["result"]["producer"]["checkpoints"];
-        finished.check(checkpoints["made"].as_u64() > Some(0) && checkpoints["failed"] == 0, checkpoints);
+        // One that isn't finished at the end of the rate was started all the same.
+        let were_started = checkpoints["made"] != 0 || checkpoints["abandoned"] != 0;
+        finished.check(were_started && checkpoints["failed"] == 0, checkpoints);
     }
 }
 
