@@ -1,6 +1,7 @@
 //! Reads what users give us in files and pipes. Text means the same however it was saved: with a byte order mark, as UTF-16,
 //! with Windows line endings or compressed with gzip. Other well-known formats are refused by name.
 
+mod csv;
 mod decode;
 mod json;
 mod rereadable;

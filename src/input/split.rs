@@ -6,7 +6,7 @@ use clap::ValueEnum;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::invalid;
+use super::{csv, invalid};
 
 /// How records are delimited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize, JsonSchema)]
@@ -33,12 +33,22 @@ pub(crate) struct Splitter {
     blank_lines: u64,
     /// Whether a line has come that is no comment, and so shows what kind of input this is.
     is_recognized: bool,
+    /// Set if that line was a CSV header.
+    csv_delimiter: Option<u8>,
 }
 
 impl Splitter {
     /// A splitter for records of at most `max_bytes`.
     pub(crate) fn new(format: PayloadFormat, max_bytes: usize) -> Self {
-        Self { format, max_bytes, pending: Vec::new(), records: 0, blank_lines: 0, is_recognized: false }
+        Self {
+            format,
+            max_bytes,
+            pending: Vec::new(),
+            records: 0,
+            blank_lines: 0,
+            is_recognized: false,
+            csv_delimiter: None,
+        }
     }
 
     /// How many blank lines were skipped.
@@ -98,6 +108,13 @@ impl Splitter {
                 if !self.is_recognized {
                     check_first_line(line, ended.is_some())?;
                     self.is_recognized = !line.starts_with(b"//");
+                    self.csv_delimiter = csv::delimiter_of_header(line);
+                }
+                if self.csv_delimiter.is_some_and(|delimiter| csv::ends_within_quotes(line, delimiter)) {
+                    return Err(
+                        "ends within a quoted CSV field; write one record a line, as JSON for example"
+                            .to_owned(),
+                    );
                 }
                 take(line)?;
                 self.records += 1;
@@ -217,6 +234,7 @@ mod tests {
             ("[{},\n{}]", Lines, "line 1 begins a JSON array"),
             (" [ {\n}]", Lines, "line 1 begins a JSON array"),
             ("{\"a\":\n1}", Lines, "line 1 begins pretty-printed JSON"),
+            ("a,b\n1,\"x\ny\"", Lines, "line 2 ends within a quoted CSV field"),
             ("ab\0cd\n", Lines, "not text"),
             ("```\na", Lines, "Markdown"),
             ("a\rb\r", Lines, "CR alone"),

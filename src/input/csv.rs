@@ -1,0 +1,55 @@
+//! CSV is sent a row a line, which would cut a row in two whose quoted field has a line break.
+
+/// The delimiter, if the line is evidently a CSV header: two or more names, and nothing else.
+pub(super) fn delimiter_of_header(line: &[u8]) -> Option<u8> {
+    let is_name = |field: &[u8]| {
+        let name = field.strip_prefix(b"\"").and_then(|name| name.strip_suffix(b"\"")).unwrap_or(field);
+        let is_letter = |byte: &u8| byte.is_ascii_alphabetic() || !byte.is_ascii();
+        name.first().is_some_and(is_letter)
+            && name.iter().all(|byte| is_letter(byte) || byte.is_ascii_digit() || b"_-. ".contains(byte))
+    };
+    let is_delimiter = |mark: &u8| line.contains(mark) && line.split(|byte| byte == mark).all(is_name);
+    [b',', b';'].into_iter().find(is_delimiter)
+}
+
+/// Whether a row ends within a quoted field (RFC 4180). A quote in the middle of a field is text.
+pub(super) fn ends_within_quotes(row: &[u8], delimiter: u8) -> bool {
+    if !row.contains(&b'"') {
+        return false;
+    }
+    let (mut is_quoted, mut may_open) = (false, true);
+    for &byte in row {
+        let is_mark = byte == b'"' && (is_quoted || may_open);
+        is_quoted ^= is_mark;
+        // A doubled quote closes the field and opens it again.
+        may_open = is_mark || byte == delimiter;
+    }
+    is_quoted
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_names_make_a_header() {
+        assert_eq!(delimiter_of_header(b"id,\"first name\""), Some(b','));
+        assert_eq!(delimiter_of_header("id;größe".as_bytes()), Some(b';'));
+        for line in ["id", "Hello, world", "1,2", "{\"a\":1,\"b\":2}", "a,"] {
+            assert_eq!(delimiter_of_header(line.as_bytes()), None, "{line}");
+        }
+    }
+
+    #[test]
+    fn only_a_quote_at_the_start_of_a_field_opens_it() {
+        for (row, is_open) in [
+            ("1,\"a", true),
+            ("\"a\"\",", true),
+            ("1,\"a,\"\"b\"\"\"", false),
+            ("5\" nail,2", false),
+            ("\"\",", false),
+        ] {
+            assert_eq!(ends_within_quotes(row.as_bytes(), b','), is_open, "{row}");
+        }
+    }
+}
