@@ -67,7 +67,7 @@ impl Error {
         Self::new(ErrorKind::Invalid, message)
     }
 
-    fn caused_by(kind: ErrorKind, source: impl std::error::Error + Send + Sync + 'static) -> Self {
+    pub(super) fn caused_by(kind: ErrorKind, source: impl std::error::Error + Send + Sync + 'static) -> Self {
         Self { kind, remedy: None, message: source.to_string(), source: Some(Arc::new(source)) }
     }
 

@@ -33,8 +33,14 @@ use crate::subscription::{delete_subscription, list_subscriptions, seek_subscrip
 #[derive(Clone, Debug)]
 pub struct Queue {
     lake: Lake,
-    /// Set once the store has shown that it keeps to the conditions of PUTs.
-    is_checked: Arc<OnceCell<()>>,
+    preflights: Arc<Preflights>,
+}
+
+/// Each is set once it has passed.
+#[derive(Debug, Default)]
+struct Preflights {
+    of_producer: OnceCell<()>,
+    of_subscription: OnceCell<()>,
 }
 
 impl Queue {
@@ -55,7 +61,8 @@ impl Queue {
     /// For the `s3mq` command, which connects and runs the preflight by itself.
     #[doc(hidden)]
     pub fn of_checked(lake: Lake) -> Self {
-        Self { lake, is_checked: Arc::new(OnceCell::new_with(Some(()))) }
+        let preflights = Preflights { of_producer: ().into(), ..Preflights::default() };
+        Self { lake, preflights: Arc::new(preflights) }
     }
 
     /// The table's place, as `s3://BUCKET/PATH`.
@@ -83,7 +90,7 @@ impl Queue {
     pub fn dead_letters(&self) -> Result<Self, Error> {
         let prefix = format!("{}-dead-letter", self.lake.prefix()).parse().map_err(Error::invalid)?;
         let lake = Lake::new(self.lake.store(), prefix).map_err(Error::of_queue)?;
-        Ok(Self { lake, is_checked: self.is_checked.clone() })
+        Ok(Self { lake, preflights: self.preflights.clone() })
     }
 
     /// The names of its subscriptions.
@@ -112,10 +119,13 @@ impl Queue {
     }
 
     /// Runs the preflight before the first write: on a store that ignores conditions, writers overwrite each other.
-    async fn check_store(&self) -> Result<(), Error> {
+    async fn check_store(&self, needs: Needs) -> Result<(), Error> {
         let (store, prefix) = (self.lake.store(), self.lake.prefix());
-        let check = || async { preflight_for(Needs::Write, store, prefix, |_| {}).await.map(drop) };
-        self.is_checked.get_or_try_init(check).await.copied().map_err(Error::of_storage)
+        let check = || async { preflight_for(needs, store, prefix, |_| {}).await.map(drop) };
+        let Preflights { of_producer, of_subscription } = &*self.preflights;
+        let passed =
+            if needs == Needs::Read && !of_producer.initialized() { of_subscription } else { of_producer };
+        passed.get_or_try_init(check).await.copied().map_err(Error::of_storage)
     }
 }
 

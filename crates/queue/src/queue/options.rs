@@ -104,7 +104,7 @@ impl QueueBuilder {
         let (config, variables) = self.resolve(path.bucket)?;
         let store = Store::connect_with(config, Arc::new(variables), None).await;
         // The settings are valid, so what fails is the search for credentials.
-        let store = store.map_err(|error| Error::new(ErrorKind::Credentials, error.to_string()))?;
+        let store = store.map_err(|error| Error::caused_by(ErrorKind::Credentials, error))?;
         match store.admin().diagnose(&path.prefix).await {
             // The store is there. Temporary errors are waited out by whatever is opened next.
             Ok(()) | Err(Diagnosis { error: StorageError::Failing(_), .. }) => {}
@@ -112,7 +112,7 @@ impl QueueBuilder {
         }
         let lake = Lake::new(&store.with_hedging(self.hedging), path.prefix).map_err(Error::of_queue)?;
         let lake = if self.notifications { lake } else { lake.without_notifications() };
-        Ok(Queue { lake, is_checked: Arc::default() })
+        Ok(Queue { lake, preflights: Arc::default() })
     }
 
     /// The configuration for a URL with this bucket.

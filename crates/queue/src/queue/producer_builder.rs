@@ -14,6 +14,7 @@ use crate::produce::cadence::Cadence;
 use crate::produce::checkpointer::CheckpointBy;
 use crate::produce::producer::{Producer, ProducerOptions};
 use crate::retention::{RetentionOptions, maintain};
+use crate::storage::Needs;
 
 /// The options of a [`QueueProducer`]. Their defaults are those of `s3mq bench` with one producer.
 #[derive(Clone, Debug)]
@@ -118,7 +119,7 @@ impl ProducerBuilder {
     /// Opens the producer, and creates the table if there is none.
     pub async fn open(self) -> Result<QueueProducer, Error> {
         self.check()?;
-        self.queue.check_store().await?;
+        self.queue.check_store(Needs::Write).await?;
         let lake = self.queue.lake.bound();
         let open = |has_keys: bool| {
             let options = ProducerOptions {

@@ -7,6 +7,7 @@ use super::{ConsumerBuilder, Error, ErrorKind, Message, Queue, check_duration, n
 use crate::consume::consumer::ConsumerOptions;
 use crate::consume::position::Position;
 use crate::consume::start_at::StartAt;
+use crate::storage::Needs;
 use crate::subscription::{
     Delivery, Subscription, SubscriptionError, SubscriptionHandle, SubscriptionOptions, SubscriptionStats,
     SubscriptionType,
@@ -100,7 +101,8 @@ impl SubscriptionBuilder {
         check_duration("ack_interval", ack_interval, least)?;
         check_duration("ack_timeout", ack_timeout.unwrap_or(least), least)?;
         check_duration("nack_delay", nack_delay, Duration::ZERO)?;
-        self.reading.queue.check_store().await?;
+        // A subscriber's policy may allow no PUTs but those of its own objects.
+        self.reading.queue.check_store(Needs::Read).await?;
         let lake = self.reading.queue.lake.with_keys().bound();
         let consumer = ConsumerOptions { start: resolve(self.reading.start, &lake).await?, ..reading };
         let open = |subscription_type| {

@@ -258,6 +258,15 @@ async fn retention_expires_what_is_old() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_subscriber_needs_no_permission_to_write_beside_the_table() {
+    let server =
+        server("[[rule]]\nmethod = 'PUT'\nkey = '*preflight*'\naction = 'status'\nstatus = 403").await;
+    let queue = queue(&server).await;
+    queue.subscription("billing").open().await.unwrap().close().await.unwrap();
+    assert!(queue.producer().open().await.unwrap_err().to_string().contains("403"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn errors_have_kinds_and_remedies() {
     let server = server("").await;
     let invalid = (ErrorKind::Invalid, None);
