@@ -9,7 +9,7 @@ use serde_json::json;
 use super::*;
 use crate::produce::checkpointer::CheckpointOutcome;
 use crate::produce::preload::preload;
-use crate::storage::{Config, Purpose};
+use crate::storage::{Config, Purpose, Store};
 use crate::{Batch, Notice, PreloadOptions, Producer, ProducerOptions};
 use s3mq_clock::Anchor;
 use s3mq_server::Server;
