@@ -9,8 +9,8 @@ use crate::consume::position::Position;
 use crate::consume::start_at::StartAt;
 use crate::storage::Needs;
 use crate::subscription::{
-    Delivery, Subscription, SubscriptionError, SubscriptionHandle, SubscriptionOptions, SubscriptionStats,
-    SubscriptionType,
+    Delivery, Subscription, SubscriptionError, SubscriptionHandle, SubscriptionMonitor, SubscriptionOptions,
+    SubscriptionStats, SubscriptionType,
 };
 
 /// The options of a [`QueueSubscription`].
@@ -117,7 +117,8 @@ impl SubscriptionBuilder {
             opened => opened,
         };
         let subscription = opened.map_err(Error::of_subscription)?;
-        Ok(QueueSubscription { handle: subscription.handle(), subscription, failure: None })
+        let monitor = SubscriptionMonitor::new(&lake, name);
+        Ok(QueueSubscription { handle: subscription.handle(), subscription, monitor, failure: None })
     }
 }
 
@@ -132,6 +133,7 @@ impl SubscriptionBuilder {
 pub struct QueueSubscription {
     subscription: Subscription,
     handle: Arc<SubscriptionHandle>,
+    monitor: SubscriptionMonitor,
     failure: Option<Error>,
 }
 
@@ -174,6 +176,11 @@ impl QueueSubscription {
     /// Saves all acknowledgements. They are durable when this returns.
     pub async fn flush(&self) -> Result<(), Error> {
         self.handle.flush().await.map_err(Error::of_subscription)
+    }
+
+    /// Like [`Queue::statistics`], but a later call reads only what has changed. Acknowledgements count once they are saved.
+    pub async fn statistics(&mut self) -> Result<Statistics, Error> {
+        self.monitor.stats().await.map(Statistics::of).map_err(Error::of_subscription)
     }
 
     /// Saves all acknowledgements and gives the subscription back. Other consumers get what isn't acknowledged.

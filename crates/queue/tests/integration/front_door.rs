@@ -167,7 +167,10 @@ async fn each_type_resumes_after_what_was_acknowledged_and_seeks() {
         let mut subscription = queue.subscription(name).subscription_type(kind).open().await.unwrap();
         let first = next(&mut subscription).await;
         assert_eq!((first.key(), text(&first)), (Some("key"), "a"));
+        assert_eq!(subscription.statistics().await.unwrap().backlog, 3);
         first.ack();
+        subscription.flush().await.unwrap();
+        assert_eq!(subscription.statistics().await.unwrap().backlog, 2);
         subscription.close().await.unwrap();
         let statistics = queue.statistics(name).await.unwrap();
         assert_eq!((statistics.subscription_type, statistics.backlog), (kind, 2));
