@@ -24,7 +24,7 @@ use s3mq_clock::Anchor;
 
 pub(crate) use receiver::{Closed, Delivery, Head, Lost, Received, Receiver, Seen, Until};
 // Plain buffers and counts, which the Delta queue takes and gives without a copy.
-pub(crate) use s3mq_queue::{Appended, Batch, EndOfStream, Stamps};
+pub(crate) use s3mq_queue::{Appended, Batch, Cadence, EndOfStream, Stamps};
 pub(crate) use sender::{Acknowledged, Sender, Sent};
 
 /// Provides the topics of a sweep, and removes them.

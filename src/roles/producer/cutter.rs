@@ -7,9 +7,8 @@ use tokio::sync::{mpsc, watch};
 use crate::model::workload::Keys;
 use crate::model::workload::Payload;
 use crate::model::workload::Records;
-use crate::transport::Batch;
+use crate::transport::{Batch, Cadence};
 use s3mq_clock::Anchor;
-use s3mq_queue::Cadence;
 
 /// The content of messages.
 #[derive(Debug)]

@@ -14,9 +14,8 @@ use crate::model::workload::Arrivals;
 use crate::model::workload::Keys;
 use crate::model::workload::Schedule;
 use crate::model::workload::Share;
-use crate::transport::Batch;
+use crate::transport::{Batch, Cadence};
 use s3mq_clock::Anchor;
-use s3mq_queue::Cadence;
 
 /// How often due messages are handed over.
 const TICK_NS: u64 = 1_000_000;
