@@ -102,7 +102,7 @@ PARTS = {
         {"docs/catching-up.md": catch_up.render},
         {
             "versions": 10_000,
-            "minio_versions": 3_000,
+            "minio_versions": 10_000,
             "throttled_versions": 4_000,
             "large_files": 100,
             "long_versions": 100_000,

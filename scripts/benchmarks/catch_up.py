@@ -20,6 +20,14 @@ READERS = ("receive", "exclusive", "shared", "key_shared")
 COUNTING = '[[rule]]\nmethod = "GET"\nnth = 4000000000\naction = "reset"\n'
 THROTTLING = '[[rule]]\nmethod = "GET"\nabove = 500\naction = "status"\nstatus = 503\n'
 STORES = {"modelled": "modelled S3 Standard", "minio-1": "MinIO, one node", "minio-4": "MinIO, four nodes"}
+LONG_WORKS = {
+    "stats": "`stats`, all of them backlog",
+    "stats_middle": "`stats`, the cursor in the middle",
+    "time": "the first message from a time",
+    "seek": "`seek` to a time",
+    "maintain": "a round of `maintain` that expires nothing",
+    "clean": "`clean`",
+}
 
 
 @contextmanager
@@ -83,7 +91,8 @@ def read(run: Run, name: str, versions: int, reader: str = "receive") -> Json:
     with run.start(f"receive --lake-path {name} --format json --count {versions} {subscription}") as receiver:
         seconds, mb = receiver.finish()
     with receiver.printed.open("rb") as lines:
-        check(sum(1 for _ in lines) == versions, f"{reader} didn't print {versions} messages")
+        found = sorted(json.loads(line)["position"]["version"] for line in lines)
+    check(found == list(range(1, versions + 1)), f"{reader} didn't print each message once")
     return {"versions_per_second": versions / seconds, "mb": mb}
 
 
@@ -132,22 +141,35 @@ def large_files(run: Run) -> Json:
 
 
 def long_log(run: Run) -> Json:
+    """Checkpoints are up to a twentieth of the log apart. So the log ends far from one, and the cursor is in its middle."""
     versions, figures = run["long_versions"], dict[str, Json]()
+    table, behind = "--lake-path long", "--lake-path long --subscription behind"
     with run.serve(f"--data-dir {run.scratch / 'long'}"):
         began = time.time()
-        preload(run, "long", versions)
+        preload(run, "long", versions - versions // 25)
         middle = datetime.fromtimestamp((began + time.time()) / 2, UTC).isoformat(timespec="milliseconds")
-        run.s3mq("receive --lake-path long --subscription behind --format json --count 1")
+        run.s3mq(f"preload --quiet {table} --versions {versions // 25} --checkpoint-interval 0")
+        run.s3mq(f"receive {behind} --format json --count 1")
+
+    def timed(name: str, command: str) -> str:
+        with run.start(command) as process:
+            figures[f"{name}_seconds"], _ = process.finish()
+        return process.printed.read_text()
+
+    def backlog(name: str) -> int:
+        stats = json.loads(timed(name, f"stats --json {table}"))
+        # Each version has one message.
+        check(stats["backlog"] == versions + 1 - stats["mark_delete_position"]["version"], f"a wrong backlog: {stats}")
+        return int(stats["backlog"])
+
     with modelled(run, "long", figures):
-        commands = {
-            "stats_seconds": "stats --json",
-            "time_seconds": f"receive --start {middle} --format json --count 1",
-        }
-        for name, command in commands.items():
-            with run.start(f"{command} --lake-path long") as process:
-                figures[name], _ = process.finish()
-    with modelled(run, "long", figures):
+        check(backlog("stats") == versions - 1, "the backlog isn't the whole log")
+        timed("time", f"receive {table} --start {middle} --format json --count 1")
+        timed("seek", f"subscription seek {behind} --to {middle}")
+        backlog("stats_middle")
         figures.update(read(run, "long", versions))
+        timed("maintain", f"maintain {table} --retention 7d")
+        timed("clean", f"clean {table} --yes")
     return figures
 
 
@@ -189,9 +211,10 @@ def others(document: Json) -> Iterator[list[str]]:
         is_met = max(low, high) <= min(1.2 * min(low, high), 150)
         yield [work, f"{low:.0f} and {high:.0f} MB", goal("within 20%, under 150 MB", is_met)]
     if long:
-        for work, name in (("`stats`", "stats_seconds"), ("the first message from a time", "time_seconds")):
-            figure = f"{long[name]:.1f} s"
-            yield [f"{work}, with {document['long_versions']:,} versions", figure, goal("5 s", long[name] < 5)]
+        for name, work in LONG_WORKS.items():
+            seconds, has_goal = long[f"{name}_seconds"], name not in ("maintain", "clean")
+            limit = goal("5 s", seconds < 5) if has_goal else ""
+            yield [f"{work}, with {document['long_versions']:,} versions", f"{seconds:.1f} s", limit]
     if figures := document.get("throttled"):
         rate = figures["versions_per_second"]
         work = f"{document['throttled_versions']:,} versions, throttled above 500 GETs a second"
