@@ -186,7 +186,9 @@ impl Consumer {
             (Start::Latest, latest) => latest.map_or(0, |latest| latest + 1),
             (Start::Version(version), _) if version < oldest => {
                 let gone = version..=oldest - 1;
-                if !held_no_message(lake, &gone).await? {
+                // A snapshot has the rows of earlier versions.
+                let is_in_snapshot = selection.as_ref().is_some_and(|selection| selection.is_in_snapshot);
+                if is_in_snapshot || !held_no_message(lake, &gone).await? {
                     return Err(QueueError::CleanedAway { gone, oldest });
                 }
                 oldest

@@ -1,6 +1,6 @@
 //! What is known of versions that retention has deleted. A consumer that has every message may still be some versions
 //! behind: ends of streams, expiries and compactions hold none. So before the log is cut after such versions, a note beside
-//! the table names them. It states a fact that never changes, so an outdated one does no harm.
+//! the table names them. It states a fact that never changes, so an outdated one hides no loss.
 
 use std::ops::RangeInclusive;
 

@@ -339,3 +339,30 @@ fn the_preflight_finds_conditions_that_are_not_atomic() {
     })
     .unwrap();
 }
+
+#[test]
+fn the_rest_of_a_snapshot_that_has_expired_is_reported() {
+    simulate(0, async |world| {
+        world.produce_batches(Frozen::No, 3, SECOND).await;
+        sleep(8 * SECOND).await;
+        // Another client cleans the log, and keeps the rows.
+        make_checkpoint(&world.lake, 4, CheckpointOptions::default()).await.1.unwrap();
+        for version in 0..4 {
+            world.bucket.lock().objects.remove(world.lake.entry_key(version).as_ref());
+        }
+        world.bucket.lock().ledger.forget_table();
+        let mut subscription = Subscription::open(&world.lake, name(), Default::default()).await.unwrap();
+        let Delivery::Messages(first) = subscription.receive(1).await.unwrap() else { panic!() };
+        assert!(first.positions().all(Position::is_in_snapshot));
+        subscription.close().await.unwrap();
+        for _ in 0..4 {
+            world.round(false).await;
+            advance(8 * RETENTION).await;
+        }
+        let mut subscription = Subscription::open(&world.lake, name(), Default::default()).await.unwrap();
+        let next = timeout(9 * SECOND, subscription.receive(1)).await;
+        assert!(matches!(next, Ok(Ok(Delivery::Removed(_)))), "{next:?}");
+        subscription.close().await.unwrap();
+    })
+    .unwrap();
+}
