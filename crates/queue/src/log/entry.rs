@@ -140,6 +140,15 @@ pub(crate) struct Txn {
     pub version: i64,
 }
 
+impl Txn {
+    /// The version of an identifier that counts as never set. The protocol has no way to remove one.
+    pub(crate) const UNSET: i64 = i64::MIN;
+
+    pub(crate) fn value(&self) -> Option<i64> {
+        Some(self.version).filter(|version| *version != Self::UNSET)
+    }
+}
+
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Line {

@@ -187,7 +187,7 @@ impl Table {
         {
             let entry = Entry::parse(&entry).map_err(|detail| QueueError::BadEntry { version, detail })?;
             for txn in entry.transactions {
-                self.last.entry(txn.app_id).or_insert(Some(txn.version));
+                self.last.entry(txn.app_id.clone()).or_insert(txn.value());
             }
             version -= 1;
         }

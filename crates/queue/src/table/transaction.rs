@@ -44,6 +44,7 @@ pub(crate) async fn last_transactions(
                 break;
             }
         }
+        last.retain(|_, version| *version != Txn::UNSET);
         Ok::<_, delta_kernel::Error>(last)
     });
     read.await?.map_err(|error| lake.cannot("open", one_line(&error)))
@@ -111,7 +112,7 @@ impl<P: Proposal> Proposal for TxnProposal<'_, P> {
                 return Err(conflict(self.lake, &theirs.app_id));
             }
             if let Some(last) = self.last.get_mut(&theirs.app_id) {
-                *last = Some(theirs.version);
+                *last = theirs.value();
             }
         }
         Ok(())

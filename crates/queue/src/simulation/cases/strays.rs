@@ -93,3 +93,34 @@ fn log_cleanup_deletes_nothing_of_the_next_table() {
     })
     .unwrap();
 }
+
+#[test]
+fn a_transaction_that_strays_into_the_next_table_is_set_back() {
+    simulate(0, async |world| {
+        let (connection, lake) = table(&world.bucket).await;
+        let options = || ProducerOptions { columns: vec![OptionalColumn::Key], ..ProducerOptions::default() };
+        let mut old = TransactionalProducer::open(&lake, options()).await.unwrap();
+        let from = |done: i64| {
+            [Transaction { app_id: "copy", expected: (done > 0).then_some(done), next: done + 1 }]
+        };
+        for done in 0..4 {
+            old.append(Batch::default(), &from(done)).await.unwrap();
+        }
+        connection.freeze(Frozen::BeforeACommit);
+        let stray = tokio::spawn(async move { old.append(Batch::default(), &from(4)).await });
+        sleep(SECOND).await;
+        world.clean().await;
+        world.produce_batches(Frozen::No, 1, SECOND).await;
+        sleep(5 * SECOND).await;
+        connection.freeze(Frozen::No);
+        assert!(matches!(stray.await.unwrap(), Err(QueueError::MadeAnew { .. })));
+        for _ in 0..2 {
+            let mut new = TransactionalProducer::open(&world.lake, options()).await.unwrap();
+            assert_eq!(new.last_txns(["copy"]).await.unwrap(), [None]);
+            // Beyond the newest entries, it is the kernel that finds them.
+            world.produce_batches(Frozen::No, 30, SECOND / 100).await;
+            sleep(5 * SECOND).await;
+        }
+    })
+    .unwrap();
+}

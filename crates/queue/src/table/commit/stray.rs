@@ -1,20 +1,24 @@
 //! Stray entries. No condition spans two objects, so the PUT of a frozen writer can reach the log of a new table that has
-//! taken the place of its own. It can't replace an entry there, but it may lie beyond the end of that log, and add files
-//! that were deleted. Its writer mends both, by writing wherever others may have read the entry: if it were deleted, its
+//! taken the place of its own. It can't replace an entry there, but it may lie beyond the end of that log, add files
+//! that were deleted, and set transaction identifiers. Its writer mends that, by writing wherever others may have read the entry: if it were deleted, its
 //! version could be committed again behind their backs.
+
+use std::collections::HashMap;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
+use serde_json::Value;
 use tokio::time::Instant;
 
-use super::Committer;
+use super::{Committer, Fixed};
 use crate::error::QueueError;
-use crate::log::entry::{Entry, StoredFile, commit_of_nothing};
+use crate::log::entry::{Entry, LiveFile, StoredFile, Txn, commit_of_expired, commit_of_nothing};
 use crate::log::lake::Lake;
 use crate::random;
 use crate::table::identity::has_table;
-use crate::table::ownership::delete;
+use crate::table::ownership::{delete, is_made_by_s3mq};
+use crate::table::transaction::{TxnProposal, last_transactions};
 
 /// The longest gap that is filled. Nobody comes to an entry that is further away before it is deleted.
 const MAX_FILLED: u64 = 1_000;
@@ -49,16 +53,20 @@ async fn try_to_mend(
     }
     let mut before = new.list_versions(version.checked_sub(MAX_FILLED + 1), MAX_FILLED as usize).await?;
     before.retain(|listed| *listed < version);
-    let tip = match before.chunk_by(|a, b| a + 1 == *b).next().and_then(<[u64]>::last) {
-        Some(&tip) => tip,
-        None if new.read_entry(version - 1).await?.is_some() => version - 1,
-        None => return delete(&new, stream::iter([Ok(new.entry_key(version))]).boxed()).await.map(drop),
-    };
+    let tip = before.chunk_by(|a, b| a + 1 == *b).next().and_then(<[u64]>::last).copied();
+    let is_ours = is_made_by_s3mq(&new).await?;
+    if (tip.is_none() || !is_ours) && new.read_entry(version - 1).await?.is_none() {
+        return delete(&new, stream::iter([Ok(new.entry_key(version))]).boxed()).await.map(drop);
+    }
+    if !is_ours {
+        return Err(QueueError::ForeignTable(new.describe()));
+    }
     for file in files {
         if let Some((body, _)) = &file.upload {
             new.write_file(&file.path, body.clone()).await?;
         }
     }
+    let tip = tip.unwrap_or(version - 1);
     let first = new.read_entry(before.first().copied().unwrap_or(tip)).await?;
     if let Some(id) = first.and_then(|first| Entry::parse(&first).ok()?.table_id) {
         new.found_table(&id, false, tip)?;
@@ -69,5 +77,32 @@ async fn try_to_mend(
         let entry = commit_of_nothing(commit_id, new.store().now_ms());
         committer.commit(entry.into(), commit_id).await?;
     }
-    Ok(())
+    undo(&new, version, entry).await
+}
+
+/// Removes the files of the stray entry that are gone, and sets its transaction identifiers back: a program would take them
+/// for its progress in this table.
+async fn undo(lake: &Lake, version: u64, entry: &Bytes) -> Result<(), QueueError> {
+    let asked = Instant::now();
+    let actions: Vec<Value> =
+        serde_json::Deserializer::from_slice(entry).into_iter().map_while(Result::ok).collect();
+    let mut gone = Vec::new();
+    for add in actions.iter().map(|action| &action["add"]) {
+        if let Some((path, size)) = add["path"].as_str().zip(add["size"].as_u64())
+            && lake.head(&lake.prefix().join(path)).await?.is_none()
+        {
+            gone.push(LiveFile { path: path.to_owned(), size, committed_ms: 0, origin: None });
+        }
+    }
+    let app_ids: Vec<_> =
+        actions.iter().filter_map(|action| Some(action["txn"]["appId"].as_str()?.to_owned())).collect();
+    let before = last_transactions(lake, version - 1, app_ids.iter().cloned().collect()).await?;
+    let as_before =
+        |app_id: String| Txn { version: before.get(&app_id).copied().unwrap_or(Txn::UNSET), app_id };
+    let transactions: Vec<_> = app_ids.into_iter().map(as_before).collect();
+    let commit_id = random::id();
+    let entry = commit_of_expired(commit_id, lake.store().now_ms(), &Vec::from_iter(&gone)).into();
+    let (inner, last) = (Fixed { commit_id, entry }, &mut HashMap::new());
+    let mut proposal = TxnProposal { lake, inner, transactions: &transactions, last };
+    Committer::after(lake.clone(), version, asked).commit_proposal(&mut proposal).await.map(drop)
 }
