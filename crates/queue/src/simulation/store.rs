@@ -47,7 +47,7 @@ pub(super) struct Bucket {
     pub not_found: (&'static str, u32),
     /// Whether a PUT is applied a while after its condition was checked.
     pub is_racy: bool,
-    /// Writes of keys that contain this text are denied.
+    /// Requests whose address contains this text are denied.
     pub denied: Option<&'static str>,
     /// With the next request for a key that ends in this text, the bucket has these objects instead.
     pub replaced: Option<(&'static str, Objects)>,
@@ -222,7 +222,7 @@ impl Bucket {
         if let Some((_, objects)) = self.replaced.take_if(|(end, _)| key.ends_with(*end)) {
             self.objects = objects;
         }
-        if request.method == Method::PUT && self.denied.is_some_and(|text| key.contains(text)) {
+        if self.denied.is_some_and(|text| request.uri.to_string().contains(text)) {
             return refusal(403, "AccessDenied");
         }
         if has_faults && request.method == Method::GET && self.hides(key) {

@@ -143,6 +143,7 @@ impl Subscription {
                 options,
                 slots,
                 lease,
+                failure: Default::default(),
                 changed,
                 activity,
                 waiting_handlers: AtomicUsize::new(0),

@@ -22,7 +22,8 @@ use crate::log::subscription_keys::{
 };
 use crate::table::open::Opened;
 
-/// A registration has the form of a member that has left, so that earlier releases know it as ours and pass over it.
+/// A registration has the form of a member that has left, so that earlier releases know it as ours. Their
+/// coordinators delete it.
 const REGISTRATION: Uuid = Uuid::nil();
 
 /// Consumers of earlier releases don't register. Before retention relies on it that there is no other subscription, so many

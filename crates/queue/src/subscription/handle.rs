@@ -1,8 +1,8 @@
 //! What a consumer and its handlers share: acknowledgements, refusals and statistics.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -15,7 +15,7 @@ use super::messages::Messages;
 use super::slots::Slots;
 use super::{SubscriptionError, SubscriptionOptions, directory};
 use crate::consume::position::Position;
-use crate::lease::Lease;
+use crate::lease::{Lease, LeaseError};
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
 
@@ -89,6 +89,8 @@ pub struct SubscriptionHandle {
     pub(super) options: SubscriptionOptions,
     pub(super) slots: Arc<Mutex<Slots>>,
     pub(super) lease: Lease,
+    /// Why this member no longer follows the assignment.
+    pub(super) failure: OnceLock<LeaseError>,
     /// Notified of acknowledgements, refusals, new slots, new permits and dropped receivers.
     pub(super) changed: Notify,
     pub(super) activity: Arc<Mutex<Activity>>,
@@ -227,6 +229,9 @@ impl SubscriptionHandle {
 
     /// Waits while the lease has run out and may still be renewed: until the store's timeouts end a renewal.
     pub(super) async fn wait_for_lease(&self) -> Result<(), SubscriptionError> {
+        if let Some(failure) = self.failure.get() {
+            return Err(failure.clone().into());
+        }
         while !self.lease.is_held() {
             if let Some(over) = self.lease.is_over().or_else(|| self.lease.failure()) {
                 return Err(over.into());

@@ -14,12 +14,12 @@ use object_store::ObjectStoreExt;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
 use super::binding::open_if_there;
 use super::consumer::holder;
-use super::directory::{cursor_object, member_ids, member_object};
+use super::directory::{cursor_object, member_ids, member_object, register};
 use super::handle::SubscriptionHandle;
 use super::slots::SlotRecord;
 use super::state::State;
@@ -28,7 +28,7 @@ use crate::consume::consumer::Consumer;
 use crate::error::QueueError;
 use crate::lease::{Lease, LeaseError, RENEWALS, Watch};
 use crate::log::lake::Lake;
-use crate::log::subscription_keys::SubscriptionName;
+use crate::log::subscription_keys::{CURSOR, SubscriptionName};
 
 /// How often a member reads the assignment during a lease.
 const LOOKS: u32 = 6;
@@ -107,12 +107,14 @@ struct MemberTask {
 
 impl MemberTask {
     async fn run(mut self, mut stopped: oneshot::Receiver<()>) {
+        let mut failing_since = None;
         loop {
             tokio::select! {
                 biased;
                 _ = &mut stopped => break,
                 () = sleep(self.shared.options.lease / LOOKS) => {}
             }
+            let failed_since = failing_since.take();
             match self.follow().await {
                 // Another member became the coordinator.
                 Ok(_) | Err(SubscriptionError::Lease(LeaseError::Held { .. })) => {}
@@ -123,7 +125,22 @@ impl MemberTask {
                     self.shared.lease.deleted();
                     break;
                 }
-                Err(error) => tracing::warn!("subscription {}: {error}", self.shared.name),
+                // Requests were retried already. A coordinator that went on would keep others from taking over.
+                Err(error)
+                    if failed_since
+                        .is_some_and(|since: Instant| since.elapsed() >= self.shared.options.lease) =>
+                {
+                    let key = self.shared.name.object_key(&self.shared.lake, CURSOR);
+                    let _ = self.shared.failure.set(match error {
+                        SubscriptionError::Lease(error) => error,
+                        error => LeaseError::Store { key, detail: error.to_string() },
+                    });
+                    break;
+                }
+                Err(error) => {
+                    tracing::warn!("subscription {}: {error}", self.shared.name);
+                    failing_since = failed_since.or(Some(Instant::now()));
+                }
             }
         }
         self.end().await;
@@ -181,6 +198,10 @@ impl MemberTask {
         };
         let object = cursor_object(lake, name);
         let taken = object.take(&mut self.watch, &holder(self.id), options.lease, next).await?;
+        if self.has_joined {
+            // The coordinator before may have been of an earlier release.
+            register(lake, name).await?;
+        }
         let assignment = Arc::new(Mutex::new(taken.state().clone()));
         let (kept, slots, lake) = (assignment.clone(), self.shared.slots.clone(), lake.clone());
         let lease = taken.keep(options.lease, move || {

@@ -95,3 +95,17 @@ fn a_dispatcher_that_fails_saves_acknowledgements() {
         assert_eq!(world.backlog().await, 3);
     });
 }
+
+#[test]
+fn a_coordinator_that_can_not_list_its_members_ends() {
+    each(async |world| {
+        if world.subscription_type.has_members() {
+            let mut subscription = world.acknowledge_some(&world.lake.clone()).await;
+            world.bucket.lock().denied = Some("%2Fmembers%2F");
+            let failed = async { while next(&mut subscription).await.is_ok() {} };
+            timeout(5 * SECOND, failed).await.unwrap();
+            subscription.close().await.unwrap();
+            world.bucket.lock().denied = None;
+        }
+    });
+}
