@@ -58,7 +58,9 @@ async fn delete_all_but_the_marker(lake: &Lake) -> Result<(), QueueError> {
         let first = lake.relative(&lake.entry_key(0));
         delete_where(lake, move |key| key != first).await?;
     }
-    delete_where(lake, |_| true).await.map(drop)
+    delete_where(lake, |_| true).await?;
+    // By its name, since a listing may lack it, and it would pass for a new table's.
+    delete(lake, stream::iter([Ok(lake.entry_key(0))]).boxed()).await.map(drop)
 }
 
 /// Deletes those of our objects that `is_due` chooses by their relative keys, except the marker. Returns how many.

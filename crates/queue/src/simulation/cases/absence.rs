@@ -70,3 +70,14 @@ fn clean_finds_the_lock_of_a_bench_that_a_listing_lacks() {
         assert!(error.to_string().contains("held by a bench"), "{error}");
     });
 }
+
+#[test]
+fn clean_deletes_a_first_entry_that_a_listing_lacks() {
+    each(async |world| {
+        world.stream().await;
+        world.bucket.lock().unlisted = ("00000000000000000000.json", 99);
+        world.kill(Role::Consumer, 1);
+        world.clean().await;
+        assert_eq!(world.bucket.lock().objects.len(), 0);
+    });
+}
