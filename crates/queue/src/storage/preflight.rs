@@ -19,7 +19,7 @@ use s3mq_clock::monotonic_ns;
 pub(crate) const PREFLIGHT: &str = ".s3mq-preflight";
 /// How many objects are written: enough to see in which order the store lists them.
 const KEYS: usize = 4;
-/// On how many keys conditional PUTs race, and how many on each. All are sent at once, each on a connection of its own.
+/// On how many keys conditional PUTs race, and how many on each. Each has a connection of its own.
 const RACES: usize = 4;
 const RACERS: usize = 3;
 /// Size of the object that is read back. Some servers buffer small answers to find out their `Content-Length`; this is more
@@ -144,7 +144,11 @@ async fn try_out(
         (Err(_), _) => "PUT with If-Match is refused: only one bench can ever lock a prefix",
     });
 
-    let races = future::join_all(raced.iter().map(|key| races_on(objects, key, has_if_match))).await;
+    let mut races = Vec::new();
+    // Handshakes spread the first round's PUTs apart. The second finds its connections open.
+    for keys in raced.chunks(RACES / 2) {
+        races.extend(future::join_all(keys.iter().map(|key| races_on(objects, key, has_if_match))).await);
+    }
     match races.into_iter().collect::<Result<Vec<_>, _>>() {
         Err(condition) => {
             return fails(&format!(
