@@ -15,6 +15,8 @@ use crate::table::live_files::{Survey, survey};
 use crate::table::open::Opened;
 
 const HEADS_AT_ONCE: usize = 32;
+/// So many versions are read in search of a file that was compacted. A loss after them is met and reported.
+const MAX_LOOKED_AT: usize = 32;
 /// Retention doesn't compact larger files.
 const MAX_COMPACTED_BYTES: u64 = 4 << 20;
 
@@ -102,7 +104,7 @@ async fn first_commit(lake: &Lake, oldest: u64) -> Result<Option<(i64, Vec<Add>)
 async fn is_first_file_gone(lake: &Lake, versions: Range<u64>, files: &Survey) -> Result<bool, QueueError> {
     let mut is_first = true;
     // Version 0 of a queue adds nothing.
-    for version in versions.start.max(1)..versions.end {
+    for version in (versions.start.max(1)..versions.end).take(MAX_LOOKED_AT) {
         let Ok(Some(entry)) = lake.read_backlog_entry(version).await?.parse() else { break };
         for add in entry.adds {
             let is_last = !files.has_compacted || add.size <= MAX_COMPACTED_BYTES;

@@ -2,7 +2,7 @@
 //!
 //! An entry has two times. Its writer's is exact and survives a copy of the table, but that clock may be wrong. The store's
 //! is of one clock, but has whole seconds. An entry counts from the later of the two, so that a writer whose clock is slow
-//! loses no message. A writer whose clock is fast puts the times out of order, so the search looks back from what it found.
+//! loses no message, except within that second. A writer whose clock is fast puts the times out of order, so the search looks back from what it found.
 
 use std::fmt;
 use std::str::FromStr;
@@ -102,6 +102,10 @@ impl StartAt {
         };
         let first = Box::pin(first_since(lake, oldest, time_ms)).await?;
         if first > oldest {
+            // The log may have been cleaned during the search.
+            if lake.read_entry(first - 1).await?.is_none() && lake.oldest_version().await? > Some(oldest) {
+                return Box::pin(self.resolve(lake)).await;
+            }
             return at(Start::Version(first));
         }
         let read = lake.read_backlog_entry(oldest).await?;

@@ -41,6 +41,8 @@ pub(crate) struct Tail {
     confirmed_at: Instant,
     /// Versions in a row that were there at once, without a wait or a miss.
     found_at_once: u64,
+    /// After how many of these it looks for a backlog. It grows while there is none, since each look delays a message.
+    look_after: u64,
     /// How long to wait for a new entry before the log is checked.
     idle_after: Duration,
     check_at: Instant,
@@ -61,6 +63,8 @@ const IDLE_PROBE_INTERVAL: Duration = Duration::from_millis(7_500);
 
 /// An idle log is listed only up to this version: for each LIST, MinIO reads all names in the directory.
 const SHORT_LOG: u64 = 1_000;
+
+const MAX_LOOK_AFTER: u64 = 64;
 
 /// The timeout of the listing that shows whether an unreadable entry exists.
 const LAST_LOOK: Duration = Duration::from_secs(2);
@@ -104,6 +108,7 @@ impl Tail {
             backlog: None,
             confirmed_at: Instant::now(),
             found_at_once: 0,
+            look_after: MIN_BACKLOG,
             idle_after,
             check_at: Instant::now() + idle_after,
             probed: 0,
@@ -177,7 +182,8 @@ impl Tail {
 
     /// The next entry if the consumer is behind.
     async fn next_of_backlog(&mut self) -> Result<Option<Bytes>, QueueError> {
-        if self.found_at_once >= MIN_BACKLOG {
+        if self.found_at_once >= self.look_after {
+            self.look_after = (2 * self.look_after).min(MAX_LOOK_AFTER);
             (self.backlog, self.found_at_once) = (Some(Backlog::from(&self.lake, self.next)), 0);
         }
         let Some(backlog) = &mut self.backlog else { return Ok(None) };
@@ -186,6 +192,7 @@ impl Tail {
             Ok(None) => return Ok(None),
             Err(error) => return Err(self.what_is_lost(self.next, error).await),
         };
+        self.look_after = MIN_BACKLOG;
         // While it waited, the log may have been cleaned or replaced. That is to be reported, and not each data file as lost.
         // A cleanup begins with the oldest entries, so this one answers for the rest.
         if asked.max(self.confirmed_at).elapsed() > TIP_MAY_BE_STALE {

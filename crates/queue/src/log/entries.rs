@@ -122,10 +122,10 @@ pub(crate) async fn search(
     Ok(versions.start)
 }
 
-/// The latest version, given one that exists. Sends no LIST, and one GET if `known` is the latest.
+/// The latest version, given one that exists. Sends no LIST, and two GETs if `known` is the latest.
 pub(crate) async fn latest_version(lake: &Lake, mut known: u64) -> Result<u64, QueueError> {
-    // After a search, this is the second GET that has to miss.
-    while lake.read_entry(known + 1).await?.is_some() {
+    // One 404 isn't believed.
+    while lake.read_entry(known + 1).await?.is_some() || lake.read_entry(known + 1).await?.is_some() {
         let probes = [1, 4, 8, 12, 16, 20, 24].map(|bits| lake.read_backlog_entry(known + 1 + (1 << bits)));
         let mut unknown = known + 2..known + 2;
         for read in try_join_all(probes).await? {
