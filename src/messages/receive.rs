@@ -18,7 +18,7 @@ use crate::transport::delta::resolve_start;
 use s3mq_queue::{
     Consumer, ConsumerOptions, Delivery, Lake, Messages, Position, QueueError, Received, Start, StartAt,
     Subscription, SubscriptionError, SubscriptionHandle, SubscriptionName, SubscriptionOptions,
-    SubscriptionType, subscription_stats,
+    SubscriptionType,
 };
 
 /// How much of the data files is fetched ahead of the output.
@@ -202,7 +202,7 @@ impl Receiver<'_> {
             }
             opened => (opened, given.unwrap_or_default()),
         };
-        let goal = tip.map(|tip| Goal { tip, shared: kind.has_members().then(|| name.clone()) });
+        let goal = tip.map(|tip| Goal { tip, is_shared: kind.has_members() });
         Ok((opened.map_err(subscription_failure)?, goal))
     }
 
@@ -216,7 +216,7 @@ impl Receiver<'_> {
                 _ = checks.tick() => {
                     self.acknowledge(subscription).await?;
                     if let Some(goal) = &goal {
-                        let is_reached = self.stop.run_until_cancelled(goal.is_reached(&self.lake, subscription));
+                        let is_reached = self.stop.run_until_cancelled(goal.is_reached(subscription));
                         if is_reached.await.unwrap_or(Ok(true)).map_err(subscription_failure)? {
                             break;
                         }
@@ -325,17 +325,17 @@ impl Receiver<'_> {
 /// A subscription is read until everything up to the version `tip` is acknowledged.
 struct Goal {
     tip: u64,
-    /// The subscription, if it has members. What the others have counts too: it comes to this one if they have crashed.
-    shared: Option<SubscriptionName>,
+    /// Whether the subscription has members. What the others have counts too: it comes to this one if they have crashed.
+    is_shared: bool,
 }
 
 impl Goal {
-    async fn is_reached(&self, lake: &Lake, own: &SubscriptionHandle) -> Result<bool, SubscriptionError> {
+    async fn is_reached(&self, own: &SubscriptionHandle) -> Result<bool, SubscriptionError> {
         let is_through = own.mark_delete_position().version > self.tip;
-        match &self.shared {
-            Some(name) if is_through || own.is_standby() => {
+        match self.is_shared {
+            true if is_through || own.is_standby() => {
                 own.flush().await?;
-                Ok(subscription_stats(lake, name).await?.mark_delete_position.version > self.tip)
+                Ok(own.acknowledged_until().await?.version > self.tip)
             }
             _ => Ok(is_through),
         }

@@ -10,8 +10,8 @@ use rangemap::RangeSet;
 use tokio::sync::{OnceCell, Semaphore};
 
 use super::SubscriptionType;
-use super::cursor::Cursor;
-use super::slots::{Slot, slots_by_key};
+use super::cursor::{Cursor, Offset};
+use super::slots::{SLOTS, Slot, slots_by_key};
 use crate::blocking::off_the_runtime;
 use crate::consume::position::Position;
 use crate::consume::received::ReceivedBatch;
@@ -53,8 +53,8 @@ pub(super) struct Backlog {
 struct File {
     first: Position,
     messages: u64,
-    /// The slot of each message, if they are divided by key.
-    slots: Option<Vec<Slot>>,
+    /// If they are divided by key: the slot of each, and how many each slot has.
+    slots: Option<(Vec<Slot>, Vec<u32>)>,
 }
 
 impl Backlog {
@@ -121,7 +121,7 @@ impl Backlog {
 }
 
 /// The first version that begins at this offset or after it.
-fn version_after(offset: super::cursor::Offset) -> u64 {
+fn version_after(offset: Offset) -> u64 {
     offset.checked_sub(1).map_or(0, |last| Position::of(last).version + 1)
 }
 
@@ -132,17 +132,22 @@ impl File {
         cursors: &BTreeMap<Slot, Cursor>,
         counted: &mut Counted,
     ) {
-        let mut count = |slot: Option<Slot>, messages: Range<u64>| {
-            let Some(cursor) = slot.and_then(|slot| cursors.get(&slot)) else { return };
-            let offsets = self.first.skip(messages.start).offset()..self.first.skip(messages.end).offset();
-            for gap in cursor.gaps(&offsets) {
-                counted.backlog += (gap.end - gap.start) as u64;
-                counted.dispatched += (cursor.read().clamp(gap.start, gap.end) - gap.start) as u64;
+        let all = self.first.offset()..self.first.skip(self.messages).offset();
+        let only = subscription_type.slot_of_file(self.first);
+        for (slot, cursor) in cursors.iter().filter(|(slot, _)| only.is_none_or(|only| only == **slot)) {
+            let within = |offsets: Range<Offset>| match &self.slots {
+                None => (offsets.end - offsets.start) as u64,
+                Some((_, counts)) if offsets == all => counts[usize::from(*slot)].into(),
+                Some((slots, _)) => {
+                    let slots =
+                        &slots[(offsets.start - all.start) as usize..(offsets.end - all.start) as usize];
+                    slots.iter().filter(|of| *of == slot).count() as u64
+                }
+            };
+            for gap in cursor.gaps(&all) {
+                counted.dispatched += within(gap.start..cursor.read().clamp(gap.start, gap.end));
+                counted.backlog += within(gap);
             }
-        };
-        match &self.slots {
-            Some(slots) => (0..).zip(slots).for_each(|(number, slot)| count(Some(*slot), number..number + 1)),
-            None => count(subscription_type.slot_of_file(self.first), 0..self.messages),
         }
     }
 }
@@ -171,9 +176,12 @@ impl Reader {
             return Ok(self.sum(versions).await?.0);
         };
         let (too_many, too_few) = (covered.start..versions.start, versions.start..covered.start);
-        let ((too_many, _), (too_few, _), (after, _)) =
+        let ((too_many, are_there), (too_few, _), (after, _)) =
             futures::try_join!(self.sum(too_many), self.sum(too_few), self.sum(covered.end..versions.end))?;
-        Ok((messages + too_few + after).saturating_sub(too_many))
+        match are_there {
+            true => Ok((messages + too_few + after).saturating_sub(too_many)),
+            false => Ok(self.sum(versions).await?.0),
+        }
     }
 
     /// The messages in these versions, and whether the log has all of them.
@@ -239,7 +247,11 @@ impl Reader {
         let decode = move || -> Result<File, String> {
             let mut decoder = parquet_file::open(bytes, add.rows, &layout)?.decoder(0, usize::MAX / 4);
             let batch = ReceivedBatch::of_chunks(first, decoder.next_part()?.chunks);
-            let slots = with_slots.then(|| slots_by_key(batch.part(0..batch.len())));
+            let slots = with_slots.then(|| {
+                let (slots, mut counts) = (slots_by_key(batch.part(0..batch.len())), vec![0; SLOTS.into()]);
+                slots.iter().for_each(|slot| counts[usize::from(*slot)] += 1);
+                (slots, counts)
+            });
             Ok(File { first, messages: batch.len() as u64, slots })
         };
         Ok(off_the_runtime(size, decode).await?.unwrap_or(nothing))

@@ -153,6 +153,14 @@ impl SubscriptionHandle {
         self.slots.lock().mark_delete().unwrap_or_default()
     }
 
+    /// The position before which all consumers have acknowledged everything, as they have saved it.
+    ///
+    /// # Errors
+    /// When the store fails, or the subscription was deleted.
+    pub async fn acknowledged_until(&self) -> Result<Position, SubscriptionError> {
+        Ok(directory::read(&self.lake, &self.name).await?.0.mark_delete())
+    }
+
     /// Whether this consumer has no part of the subscription, and waits to take over from another.
     pub fn is_standby(&self) -> bool {
         self.slots.lock().mark_delete().is_none()
@@ -180,7 +188,7 @@ impl SubscriptionHandle {
             return Ok(false);
         }
         let mark_delete = match self.options.subscription_type.has_members() {
-            true => directory::read(&self.lake, &self.name).await?.0.mark_delete(),
+            true => self.acknowledged_until().await?,
             false => mark_delete.unwrap_or_default(),
         };
         Ok(mark_delete.version > ended && self.lake.read_entry(mark_delete.version).await?.is_none())

@@ -27,7 +27,8 @@ pub(crate) struct Totals {
     pub messages: u64,
 }
 
-/// The messages in a range of versions that is close to `wanted`: it ends no later, and begins later or at 0. `None` if
+/// The messages in a range of versions that is close to `wanted`: it ends no later, and begins after a checkpoint or at 0.
+/// `None` if
 /// checkpoints save little, or if others than our producers have written to the table.
 pub(crate) async fn between_checkpoints(
     lake: &Lake,
@@ -44,7 +45,8 @@ pub(crate) async fn between_checkpoints(
         // The entries before `wanted` may be fewer than those up to the next checkpoint.
         let has_start = lake.read_entry(0).await?.is_some();
         let until = if has_start { last.min(2 * wanted.start) } else { last };
-        match first_checkpoint(lake, wanted.start..until).await? {
+        // Checkpoints are a twentieth of their version apart, so this finds the nearer one.
+        match first_checkpoint(lake, wanted.start - wanted.start / 40..until).await? {
             Some(first) => Ok(total(lake, first).await?.map(|messages| (first + 1, messages))),
             None => Ok((has_start && until < last).then_some((0, 0))),
         }
