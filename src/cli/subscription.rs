@@ -63,7 +63,7 @@ async fn act(args: Args) -> Result<Exit, Failure> {
         }
         (Action::Seek, Some(name), Some(start)) => {
             let lake = lake.bound();
-            let position = seek_subscription(&lake, &name, resolve_start(start, &lake).await?).await?;
+            let position = seek_subscription(&lake, &name, resolve_start(start, &lake, None).await?).await?;
             say(&format!("the subscription `{name}` goes on with version {}", position.version));
         }
         _ => list_subscriptions(&lake).await?.iter().for_each(|name| say(&name.to_string())),

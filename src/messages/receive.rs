@@ -72,7 +72,9 @@ pub(crate) async fn receive(
     let has_keys = options.key_delimiter.is_some() || options.format == Format::Json;
     let lake = if has_keys { lake.with_keys().bound() } else { lake.bound() };
     let printer = Printer::new(options.format, options.key_delimiter.clone()).map_err(cannot_write)?;
-    let Some(start) = stop.run_until_cancelled(resolve_start(start, &lake)).await else {
+    let Some(start) =
+        stop.run_until_cancelled(resolve_start(start, &lake, options.subscription.as_ref())).await
+    else {
         return Ok(Exit::Interrupted);
     };
     let queue = ConsumerOptions {

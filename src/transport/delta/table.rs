@@ -83,7 +83,7 @@ impl Topic for Table {
         report: Report<'_>,
     ) -> Result<ReceiverOf<Self>, Failure> {
         let options = ConsumerOptions {
-            start: resolve_start(args.start, &self.lake).await?,
+            start: resolve_start(args.start, &self.lake, args.subscription.subscription.as_ref()).await?,
             poll: args.poll.policy(&args.commit).map_err(Failure::usage)?,
             max_inflight_messages: args.flow.max_inflight_messages as usize,
             max_inflight_bytes: args.flow.max_inflight_bytes as usize,
@@ -96,10 +96,23 @@ impl Topic for Table {
     }
 }
 
-/// Finds the version of a time, and warns if the log doesn't reach back to it.
-pub(crate) async fn resolve_start(start: StartAt, lake: &Lake) -> Result<Start, Failure> {
+/// Finds the version of a time, and warns if the log doesn't reach back to it, unless `subscription` exists and so
+/// ignores it.
+pub(crate) async fn resolve_start(
+    start: StartAt,
+    lake: &Lake,
+    subscription: Option<&s3mq_queue::SubscriptionName>,
+) -> Result<Start, Failure> {
     let resolved = start.resolve(lake).await?;
-    resolved.before_oldest.inspect(|oldest| warn(&oldest.to_string()));
+    if let Some(oldest) = resolved.before_oldest {
+        let exists = match subscription {
+            Some(name) => s3mq_queue::list_subscriptions(lake).await?.contains(name),
+            None => false,
+        };
+        if !exists {
+            warn(&oldest.to_string());
+        }
+    }
     Ok(resolved.start)
 }
 
