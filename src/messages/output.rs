@@ -7,6 +7,7 @@ use std::os::unix::fs::FileExt;
 
 use s3mq_system::Stream;
 
+use crate::input::MAX_MESSAGE_BYTES;
 use crate::output::console::warn;
 
 pub(super) struct Output {
@@ -89,9 +90,14 @@ impl Output {
         if whole == length {
             return Ok(());
         }
-        Err(io::Error::other(format!(
-            "the file ends within a record; cut that off with `truncate -s {whole} FILE`, or use another file"
-        )))
+        // An impossible length means that the file has something else from there on, maybe whole messages.
+        let advice = match length - whole < 4 || u32::from_be_bytes(prefix) as usize <= MAX_MESSAGE_BYTES {
+            true => {
+                format!("cut its last {} bytes off with `truncate -s {whole} FILE`, or use", length - whole)
+            }
+            false => "use".to_owned(),
+        };
+        Err(io::Error::other(format!("the file doesn't end with a whole record; {advice} another file")))
     }
 
     /// A file that isn't empty, opened for reading, and its length; `None` if it may not be read.

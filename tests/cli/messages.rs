@@ -202,6 +202,7 @@ fn no_message_is_joined_to_one_that_a_crash_has_torn() {
         shell(&store, &script).run()
     };
     after("\\0\\0\\0\\1a\\0\\0\\0\\5wh", "--format length-prefixed").exits(1).complains(&["truncate -s 5"]);
+    after("a line of text", "--format length-prefixed").exits(1).complains(&["record; use another file"]);
     assert_eq!(after("a\\nwh", "").exits(0).read("out"), "a\nwh\nwhole\n");
 }
 
