@@ -35,6 +35,7 @@ pub(crate) struct Splitter {
     is_recognized: bool,
     /// Set if that line was a CSV header.
     csv_delimiter: Option<u8>,
+    may_be_csv: bool,
 }
 
 impl Splitter {
@@ -48,7 +49,13 @@ impl Splitter {
             blank_lines: 0,
             is_recognized: false,
             csv_delimiter: None,
+            may_be_csv: true,
         }
+    }
+
+    /// The same for lines that begin with a key. Their delimiter doesn't make them CSV.
+    pub(crate) fn with_keys(self, has_keys: bool) -> Self {
+        Self { may_be_csv: !has_keys, ..self }
     }
 
     /// How many blank lines were skipped.
@@ -108,7 +115,7 @@ impl Splitter {
                 if !self.is_recognized {
                     check_first_line(line, ended.is_some())?;
                     self.is_recognized = !line.starts_with(b"//");
-                    self.csv_delimiter = csv::delimiter_of_header(line);
+                    self.csv_delimiter = csv::delimiter_of_header(line).filter(|_| self.may_be_csv);
                 }
                 if self.csv_delimiter.is_some_and(|delimiter| csv::ends_within_quotes(line, delimiter)) {
                     return Err(

@@ -85,7 +85,8 @@ pub(crate) async fn send(
         .max_batch_bytes(BATCH_BYTES)
         .append_to_existing(options.write.append_to_existing)
         .checkpoint_by(checkpoint_by);
-    let splitter = Splitter::new(options.format, MAX_MESSAGE_BYTES);
+    let splitter =
+        Splitter::new(options.format, MAX_MESSAGE_BYTES).with_keys(options.key_delimiter.is_some());
     let mut sender = Sender { options, stop, splitter, builder, producer: None };
     let ended = within(STOP_GRACE, stop, sender.run()).await;
     let messages = sender.producer.as_ref().map_or(0, QueueProducer::committed_messages);

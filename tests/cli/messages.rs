@@ -358,3 +358,9 @@ fn a_consumer_takes_sent_messages_for_no_loss() {
     let consumed = store.s3mq("consumer --lake-path t").run();
     assert!(consumed.exits(0).stderr.contains("2 messages or rows of other writers have no stamp"));
 }
+
+#[test]
+fn lines_with_keys_are_not_taken_for_csv() {
+    let store = Store::start();
+    send(&store, "-K ,", "ann,paid\nbob,\"oops\n").exits(0);
+}
