@@ -25,6 +25,8 @@ from built import add_binary_option
 TYPES = ("shared", "key_shared")
 # From the first tenth of a bench to its last.
 MAX_MEMORY_GROWTH = 0.2
+# An expelled consumer has unsaved acknowledgements of at most so many seconds of the stream.
+UNSAVED_SECONDS = 30
 # For a bench to start, drain and clean up.
 GRACE_SECONDS = 600
 # It ends with its parent, however that ends.
@@ -56,7 +58,7 @@ def bench(kind: str, options: argparse.Namespace) -> list[str]:
     return [options.binary, "bench", *flags.split(), "--output-dir", str(options.output_dir / kind)]
 
 
-def problems_of_result(kind: str, result: dict[str, Any], code: int, is_long: bool) -> list[str]:
+def problems_of_result(kind: str, result: dict[str, Any], code: int, is_long: bool, rate: int) -> list[str]:
     """Prints the figures of a bench, and returns what is wrong with them."""
     consumer, committed = result["consumer"], result["producer"]["committed"]
     streams, leases = consumer["integrity"]["streams"], result.get("lost_leases", [])
@@ -82,7 +84,7 @@ def problems_of_result(kind: str, result: dict[str, Any], code: int, is_long: bo
         (lost or missing > 0, f"{max(lost, missing):,} messages were lost or never came"),
         (consumer["lost_files"], f"{consumer['lost_files']:,} data files could not be read"),
         (removed, f"{removed:,} versions were removed before they were acknowledged"),
-        (twice and not leases, f"{twice:,} messages came twice, and no consumer was expelled"),
+        (twice > len(leases) * rate * UNSAVED_SECONDS, f"{twice:,} messages came twice, with {len(leases)} expelled"),
         (is_long and not expired, "retention expired nothing"),
         (is_long and not is_flat, f"memory is not flat: {memory}"),
         # Messages that come twice make it 3.
@@ -99,7 +101,7 @@ def problems_of(kind: str, code: int | None, options: argparse.Namespace) -> lis
         log = (options.output_dir / f"{kind}.log").read_text(errors="replace")
         return [f"exit code {code}, and no result: {''.join(log.strip().splitlines()[-1:])}"]
     is_long = options.seconds >= 3 * options.retention_seconds
-    return problems_of_result(kind, json.loads(result.read_text())["result"], code, is_long)
+    return problems_of_result(kind, json.loads(result.read_text())["result"], code, is_long, options.rate)
 
 
 def soak(options: argparse.Namespace) -> list[str]:
