@@ -30,7 +30,7 @@ use crate::random;
 use crate::table::checkpoint::RecentEntries;
 use crate::table::commit::{Committed, Committer, is_cleaned};
 use crate::table::identity::{has_table, mark_remains};
-use crate::table::open::open_for_writing;
+use crate::table::open::{Opened, open_for_writing};
 use s3mq_clock::{Anchor, boottime_ns};
 
 /// How a producer works.
@@ -123,6 +123,11 @@ impl Producer {
     pub async fn open(lake: &Lake, options: ProducerOptions) -> Result<Self, QueueError> {
         let lake = &lake.bound();
         let opened = open_for_writing(lake, &options.columns, options.append_to_existing).await?;
+        Ok(Self::start(lake, options, opened))
+    }
+
+    /// Appends to a table that was opened through `lake`, and has the columns of `options`.
+    pub(crate) fn start(lake: &Lake, options: ProducerOptions, opened: Opened) -> Self {
         let by = ProducerEpoch { producer: options.producer_id, epoch: random::id() };
         let (batches, incoming) = mpsc::channel(1);
         let (anchor, columns) = (options.anchor.clone(), options.columns.clone());
@@ -146,7 +151,7 @@ impl Producer {
         let committer = Committer::after(lake.clone(), opened.version, opened.asked).noting(recent);
         let committed = pipeline.committed.subscribe();
         let pipeline = tokio::spawn(pipeline.run(Commits { committer, group }, incoming));
-        Ok(Self {
+        Self {
             by,
             columns,
             anchor,
@@ -156,7 +161,7 @@ impl Producer {
             committing,
             committed,
             pipeline,
-        })
+        }
     }
 
     /// The producer's id and its epoch.

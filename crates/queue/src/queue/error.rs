@@ -76,6 +76,11 @@ impl Error {
         Self { remedy: Some(remedy), message: format!("{}; {remedy}", self.message), ..self }
     }
 
+    /// The table at `place` has no column for keys.
+    pub(super) fn no_keys(place: String) -> Self {
+        Self::of_queue(Obstacle::MissingColumn(OptionalColumn::Key).at(place)).advising(Remedy::NoKeys)
+    }
+
     pub(super) fn of_config(error: ConfigError) -> Self {
         let remedy = match error {
             ConfigError::Missing("MINIO_S3_ENDPOINT", _) | ConfigError::Endpoint(..) => {
@@ -110,9 +115,6 @@ impl Error {
             QueueError::Foreign { .. } => with(ErrorKind::Unsupported, Remedy::AppendToExisting, error),
             QueueError::ForeignTable(_) => unsupported(error).advising(Remedy::AppendToExisting),
             QueueError::RowsRemoved { .. } => unsupported(error).advising(Remedy::IgnoreRemoves),
-            _ if error.obstacle() == Some(Obstacle::MissingColumn(OptionalColumn::Key)) => {
-                unsupported(error).advising(Remedy::NoKeys)
-            }
             QueueError::Unsupported { .. } => unsupported(error),
             QueueError::Vanished { .. } => Self::caused_by(ErrorKind::Broken, error),
             _ if error.is_loss() => Self::caused_by(ErrorKind::Broken, error),

@@ -13,8 +13,7 @@ use tokio::task::JoinSet;
 
 use super::{Error, ErrorKind};
 use crate::data::batch::Batch;
-use crate::data::columns::OptionalColumn;
-use crate::error::{Obstacle, QueueError};
+use crate::error::QueueError;
 use crate::produce::cadence::Cadence;
 use crate::produce::producer::Producer;
 
@@ -138,9 +137,7 @@ impl QueueProducer {
             has_keys |= key.is_some();
         }
         if has_keys && !shared.rules.has_keys {
-            return Err(Error::of_queue(
-                Obstacle::MissingColumn(OptionalColumn::Key).at(shared.rules.place.clone()),
-            ));
+            return Err(Error::no_keys(shared.rules.place.clone()));
         }
         if bytes > Self::MAX_SEND_BYTES {
             let limit = Self::MAX_SEND_BYTES;

@@ -8,13 +8,13 @@ use super::producer::{QueueProducer, Rules};
 use super::{Error, Queue, check_duration};
 use crate::data::columns::OptionalColumn;
 use crate::data::parquet_file::{DataCompression, DataEncoding};
-use crate::error::Obstacle;
 use crate::log::lake::Lake;
 use crate::produce::cadence::Cadence;
 use crate::produce::checkpointer::CheckpointBy;
 use crate::produce::producer::{Producer, ProducerOptions};
 use crate::retention::{RetentionOptions, maintain};
 use crate::storage::Needs;
+use crate::table::open::open_or_create;
 
 /// The options of a [`QueueProducer`]. Their defaults are those of `s3mq bench` with one producer.
 #[derive(Clone, Debug)]
@@ -121,21 +121,21 @@ impl ProducerBuilder {
         self.check()?;
         self.queue.check_store(Needs::Write).await?;
         let lake = self.queue.lake.bound();
-        let open = |has_keys: bool| {
-            let options = ProducerOptions {
-                columns: Vec::from_iter(has_keys.then_some(OptionalColumn::Key)),
-                group_commit: self.group_commit.then_some(self.commit_interval),
-                ..self.options.clone()
-            };
-            Box::pin(Producer::open(&lake, options))
-        };
-        let mut has_keys = self.keys.unwrap_or(true);
-        let mut opened = open(has_keys).await;
-        let lacks_keys = Some(Obstacle::MissingColumn(OptionalColumn::Key));
-        if self.keys.is_none() && opened.as_ref().is_err_and(|error| error.obstacle() == lacks_keys) {
-            (has_keys, opened) = (false, open(false).await);
+        let columns = |has_keys: bool| Vec::from_iter(has_keys.then_some(OptionalColumn::Key));
+        let wanted = columns(self.keys != Some(false));
+        let opened = Box::pin(open_or_create(&lake, &wanted, self.options.append_to_existing));
+        let opened = opened.await.map_err(Error::of_queue)?;
+        let has_keys =
+            self.keys != Some(false) && OptionalColumn::of(&opened.metadata).contains(&OptionalColumn::Key);
+        if self.keys == Some(true) && !has_keys {
+            return Err(Error::no_keys(lake.describe()));
         }
-        let producer = opened.map_err(Error::of_queue)?;
+        let options = ProducerOptions {
+            columns: columns(has_keys),
+            group_commit: self.group_commit.then_some(self.commit_interval),
+            ..self.options.clone()
+        };
+        let producer = Producer::start(&lake, options, opened);
         let retention = self.retention.map(|retention| RetentionOptions {
             retention,
             deleted_file_retention: RetentionOptions::DELETED_FILE_RETENTION,

@@ -37,11 +37,21 @@ pub(crate) async fn open_for_writing(
     columns: &[OptionalColumn],
     append_to_existing: bool,
 ) -> Result<Opened, QueueError> {
+    let opened = open_or_create(lake, columns, append_to_existing).await?;
+    check_columns(lake, &opened.metadata, columns)?;
+    Ok(opened)
+}
+
+/// Like [`open_for_writing`], but a table that exists may lack the columns.
+pub(crate) async fn open_or_create(
+    lake: &Lake,
+    columns: &[OptionalColumn],
+    append_to_existing: bool,
+) -> Result<Opened, QueueError> {
     let described: Vec<_> = columns.iter().map(|column| column.described()).collect();
     create_if_absent(lake, &described, append_to_existing).await?;
     let opened = open(lake).await?;
     check_writable(lake, &opened.protocol, &opened.metadata, append_to_existing).await?;
-    check_columns(lake, &opened.metadata, columns)?;
     Ok(opened)
 }
 

@@ -101,13 +101,17 @@ pub async fn lock_prefix(lake: &Lake, holder: &str) -> Result<Lease, QueueError>
 async fn lock_at(lake: &Lake, lock: Path, holder: &str) -> Result<Lease, QueueError> {
     let prefix = lock.as_ref().strip_suffix(BENCH_LOCK).unwrap_or_default().trim_end_matches('/').to_owned();
     let lease = Lease::acquire(lake.store(), lock, holder, BENCH_LEASE).await;
-    lease.map_err(|error| match error {
-        LeaseError::Held { holder, .. } => Obstacle::LockHeld.at(format!("{prefix} (held by {holder})")),
-        LeaseError::Foreign(_) | LeaseError::NoConditions(_) => {
-            Obstacle::LockUnusable.at(format!("{prefix} ({error})"))
+    let refused = lease.map_err(|error| match error {
+        LeaseError::Held { holder, .. } => {
+            format!("cannot lock {prefix} (held by {holder}): {}", Obstacle::LockHeld)
         }
-        error => StorageError::Other(format!("cannot lock {prefix}: {error}")).into(),
-    })
+        LeaseError::Foreign(_) => format!("cannot lock {prefix}: {error}; {}", Obstacle::LockUnusable),
+        LeaseError::NoConditions(_) => {
+            format!("cannot lock {prefix} again: {error}; {}", Obstacle::LockUnusable)
+        }
+        error => format!("cannot lock {prefix}: {error}"),
+    });
+    refused.map_err(|text| StorageError::Other(text).into())
 }
 
 /// Checks that we can write to a table, and that we may: s3mq created it, or `append_to_existing` is set.

@@ -10,6 +10,7 @@ mod front_door;
 mod layers;
 mod lease;
 mod queue;
+mod released_errors;
 mod retention;
 mod subscription;
 mod transactions;
