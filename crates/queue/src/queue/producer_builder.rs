@@ -5,16 +5,19 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 
 use super::producer::{QueueProducer, Rules};
-use super::{Error, Queue, check_duration};
+use super::{Error, ErrorKind, Queue, check_duration};
 use crate::data::columns::OptionalColumn;
 use crate::data::parquet_file::{DataCompression, DataEncoding};
+use crate::error::QueueError;
 use crate::log::lake::Lake;
 use crate::produce::cadence::Cadence;
 use crate::produce::checkpointer::CheckpointBy;
 use crate::produce::producer::{Producer, ProducerOptions};
 use crate::retention::{RetentionOptions, maintain};
 use crate::storage::Needs;
-use crate::table::open::open_or_create;
+use crate::table::access::is_append_only;
+use crate::table::open::{Opened, open_or_create};
+use crate::table::ownership::check_writable;
 
 /// The options of a [`QueueProducer`]. Their defaults are those of `s3mq bench` with one producer.
 #[derive(Clone, Debug)]
@@ -58,6 +61,7 @@ impl ProducerBuilder {
 
     /// Expires the table's messages that are older than this, at least 10 s. By default nothing expires. A round runs 5 s
     /// after the start, and then every tenth of this time, between 5 s and an hour. One producer of a table is enough.
+    /// Opening fails if the table is append-only, or s3mq didn't create it.
     pub fn retention(self, retention: Duration) -> Self {
         Self { retention: Some(retention), ..self }
     }
@@ -130,6 +134,9 @@ impl ProducerBuilder {
         if self.keys == Some(true) && !has_keys {
             return Err(Error::no_keys(lake.describe()));
         }
+        if self.retention.is_some() {
+            check_expirable(&lake, &opened).await?;
+        }
         let options = ProducerOptions {
             columns: columns(has_keys),
             group_commit: self.group_commit.then_some(self.commit_interval),
@@ -169,6 +176,20 @@ impl ProducerBuilder {
         }
         Ok(())
     }
+}
+
+/// Refuses a table on which every round of retention would fail.
+async fn check_expirable(lake: &Lake, opened: &Opened) -> Result<(), Error> {
+    let problem = match Box::pin(check_writable(lake, &opened.protocol, &opened.metadata, false)).await {
+        Err(QueueError::ForeignTable(_)) => "it was not created by s3mq; leave retention out",
+        Err(error) => return Err(Error::of_queue(error)),
+        Ok(()) if is_append_only(&opened.metadata) => {
+            "it is append-only; leave retention out, or maintain it once with clear_append_only"
+        }
+        Ok(()) => return Ok(()),
+    };
+    let message = format!("cannot expire messages of the table at {}: {problem}", lake.describe());
+    Err(Error::new(ErrorKind::Unsupported, message))
 }
 
 /// The shortest pause between two rounds of retention.

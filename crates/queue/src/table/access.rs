@@ -179,6 +179,11 @@ impl OptionalColumn {
     }
 }
 
+/// Whether no rows may be removed from a table.
+pub(crate) fn is_append_only(metadata: &Metadata) -> bool {
+    metadata.configuration.get(APPEND_ONLY).is_some_and(|value| value.eq_ignore_ascii_case("true"))
+}
+
 /// Checks that a table has the optional columns that a producer will write.
 pub(crate) fn check_columns(
     lake: &Lake,

@@ -2,7 +2,10 @@
 
 use std::time::{Duration, SystemTime};
 
+use crate::common::streams::{PLAIN_PROTOCOL, table};
 use futures::FutureExt;
+use object_store::ObjectStoreExt;
+use s3mq_queue::storage::{Config, Store};
 use s3mq_queue::{
     Error, ErrorKind, Message, Queue, QueueBuilder, QueueSubscription, Remedy, StartAt, SubscriptionType,
 };
@@ -294,6 +297,27 @@ async fn errors_have_kinds_and_remedies() {
     let unreachable = builder(&server, "s3://s3mq/orders");
     server.shutdown().await;
     assert_eq!(described(unreachable.open().await), (ErrorKind::Unavailable, None));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn retention_is_refused_where_no_round_could_succeed() {
+    let server = server("").await;
+    let keys = server.credentials();
+    let config = Config::of_server(&server.endpoint(), "s3mq", &keys.access_key, &keys.secret_key).unwrap();
+    let store = Store::connect(config).await.unwrap();
+    let fields = [("data", "binary"), ("producer", "integer"), ("seq", "long")];
+    let of_older_build = r#"{"delta.appendOnly":"true","delta.enableExpiredLogCleanup":"false"}"#;
+    for (name, properties, reason) in
+        [("old", of_older_build, "append-only"), ("foreign", "{}", "not created")]
+    {
+        let key = format!("{name}/_delta_log/{:020}.json", 0).into();
+        store.objects().put(&key, table(PLAIN_PROTOCOL, &fields, "[]", properties).into()).await.unwrap();
+        let queue = builder(&server, &format!("s3://s3mq/{name}")).open().await.unwrap();
+        let producer = queue.producer().append_to_existing(true);
+        let error = producer.clone().retention(NEVER).open().await.unwrap_err();
+        assert!(error.kind() == ErrorKind::Unsupported && error.to_string().contains(reason), "{error}");
+        producer.open().await.unwrap().close().await.unwrap();
+    }
 }
 
 /// A binding runs them on a runtime of its own.
