@@ -10,6 +10,9 @@ use crate::consume::received::BatchPart;
 use crate::subscription::{Messages, SubscriptionHandle};
 
 /// A message. It owns its bytes, so keeping it holds up nothing once it is acknowledged.
+///
+/// Dropping a subscription's message before [`ack`](Message::ack) is a [`nack`](Message::nack), so an early return or a panic
+/// doesn't hold up the subscription.
 #[derive(Debug)]
 pub struct Message {
     data: Vec<u8>,
@@ -50,10 +53,11 @@ impl Message {
     /// The messages of a subscription's delivery.
     pub(super) fn of_delivery(delivery: &Messages, subscription: &Arc<SubscriptionHandle>) -> Vec<Self> {
         let (redeliveries, generation) = (delivery.redeliveries, delivery.generation);
-        let settleable = |(index, message): (usize, Self)| {
+        let settleable = |(index, mut message): (usize, Self)| {
             let alone = delivery.clone().split_at(index).1.split_at(1).0;
-            let unsettled = Mutex::new(Some(Unsettled(subscription.clone(), alone)));
-            Self { redeliveries, generation, unsettled, ..message }
+            message.unsettled = Mutex::new(Some(Unsettled(subscription.clone(), alone)));
+            (message.redeliveries, message.generation) = (redeliveries, generation);
+            message
         };
         Self::of_part(&delivery.part()).enumerate().map(settleable).collect()
     }
@@ -102,5 +106,11 @@ impl Message {
         if let Some(Unsettled(subscription, alone)) = self.unsettled.lock().take() {
             subscription.nack(alone);
         }
+    }
+}
+
+impl Drop for Message {
+    fn drop(&mut self) {
+        self.nack();
     }
 }

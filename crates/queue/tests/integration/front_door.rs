@@ -320,6 +320,19 @@ async fn retention_is_refused_where_no_round_could_succeed() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_dropped_message_comes_again_unless_it_was_acknowledged() {
+    let server = server("").await;
+    let queue = queue(&server).await;
+    send(&queue, &["done", "dropped"]).await;
+    let mut subscription = queue.subscription("billing").nack_delay(Duration::ZERO).open().await.unwrap();
+    next(&mut subscription).await.ack();
+    drop(next(&mut subscription).await);
+    send(&queue, &["later"]).await;
+    let again = next(&mut subscription).await;
+    assert_eq!((text(&again), again.redeliveries()), ("dropped", 1));
+}
+
 /// A binding runs them on a runtime of its own.
 #[expect(dead_code, reason = "it only has to compile")]
 fn futures_can_be_sent_to_other_threads(queue: Queue) {
