@@ -11,7 +11,7 @@ use crate::model::config::{CommitInterval, OutputArgs};
 use crate::model::cost::{Load, Prices};
 use crate::model::result::RunInfo;
 use crate::model::units::{Rate, Seconds};
-use crate::model::workload::{Arrival, MAX_BATCH_BYTES, Payload, Records};
+use crate::model::workload::{Arrival, MAX_BATCH_BYTES, MAX_BATCH_MESSAGES, Payload, Records};
 use s3mq_queue::{Batch, IDLE_LIST_INTERVAL};
 
 /// The plan of a bench.
@@ -203,7 +203,9 @@ impl RatePlan {
         };
         // Files are closed at the end of each interval, and when they are full.
         let of_producer = messages as f64 / producers;
-        let a_full_file = (MAX_BATCH_BYTES as f64 / info.mean_message_bytes()).floor().max(1.0);
+        let a_full_file = (MAX_BATCH_BYTES as f64 / info.mean_message_bytes())
+            .floor()
+            .clamp(1.0, MAX_BATCH_MESSAGES as f64);
         let files_an_interval = (of_producer / busy(of_producer) / a_full_file).ceil().max(1.0);
         let files = busy(of_producer) * files_an_interval * producers;
         let messages_a_file = (messages as f64 / files).round().max(1.0);

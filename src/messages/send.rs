@@ -22,8 +22,6 @@ use s3mq_queue::{
 const CHUNK_BYTES: usize = 128 << 10;
 /// Chunks that may be read ahead.
 const CHUNKS_AHEAD: usize = 8;
-/// The size at which a batch is appended before its commit interval is over.
-const BATCH_BYTES: usize = 4 << 20;
 /// How long a signal is waited for when a pipe ends within a line. Several short waits, so that a process which gets no
 /// processor for a while still has its turn at the signal.
 const SIGNAL_WAITS: [Duration; 5] = [Duration::from_millis(50); 5];
@@ -82,7 +80,6 @@ pub(crate) async fn send(
         .group_commit(options.group_commit.is_on())
         .keys(options.key_delimiter.is_some())
         .compression(options.data_compression)
-        .max_batch_bytes(BATCH_BYTES)
         .append_to_existing(options.write.append_to_existing)
         .checkpoint_by(checkpoint_by);
     let splitter =

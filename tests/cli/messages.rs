@@ -51,8 +51,12 @@ fn numbered(count: usize) -> String {
 #[test]
 fn lines_come_back_in_order_across_data_files() {
     let (store, lines) = (Store::start(), numbered(10_000));
-    assert_eq!(send(&store, "", &lines).exits(0).stderr, "messages committed: 10,000\n");
-    assert!(store.keys().iter().filter(|key| key.ends_with(".parquet")).count() >= 3);
+    assert_eq!(
+        send(&store, "--commit-interval 600s", &lines).exits(0).stderr,
+        "messages committed: 10,000\n"
+    );
+    // 10 MB in files of 8 MiB, as in a bench.
+    assert_eq!(store.keys().iter().filter(|key| key.ends_with(".parquet")).count(), 2);
     assert!(received(&store, "") == lines);
     assert!(received(&store, "--count 5k") == numbered(5_000));
     assert_eq!(received(&store, "--start latest"), "");

@@ -330,7 +330,7 @@ pub(crate) const AUTO_INTERVAL: Duration = s3mq_queue::Cadence::MIN_INTERVAL;
 #[derive(Clone, Debug, Args, Serialize, Deserialize, JsonSchema)]
 pub struct CommitArgs {
     /// Producers' commit interval, or `auto`: as soon as the last batch is committed, at most every millisecond. A full
-    /// data file (8 MiB; 4 MiB for `send`) is committed sooner
+    /// data file (8 MiB) is committed sooner
     #[arg(long, value_name = "MS|auto", default_value_t = CommitInterval::Ms(DEFAULT_COMMIT_MS))]
     pub autocommit_duration_ms: CommitInterval,
 }

@@ -19,6 +19,9 @@ pub use stamp::due_us;
 /// The default limit of a batch, in bytes of messages; only a single message may be larger.
 pub const MAX_BATCH_BYTES: usize = s3mq_queue::Cadence::MAX_BATCH_BYTES;
 
+/// The most messages of a batch.
+pub(crate) const MAX_BATCH_MESSAGES: usize = s3mq_queue::Cadence::MAX_BATCH_MESSAGES;
+
 /// How many messages are sent, and when.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Schedule {

@@ -70,6 +70,10 @@ impl Cutter {
     /// Adds one of the user's messages. Not inlined, as that would slow down generated messages.
     #[inline(never)]
     fn push_record(&mut self, record: &[u8], due_us: i64) -> Result<(), Gone> {
+        // Generated messages are too large to get that many into a batch.
+        if self.batch.len() >= Cadence::MAX_BATCH_MESSAGES {
+            self.cut()?;
+        }
         self.make_room(record.len())?;
         self.batch.push(record);
         self.batch.push_due_us(due_us);

@@ -32,6 +32,9 @@ impl Cadence {
     /// fetched while the next one fills: at 400 MB/s, p99 was twice as high with 32 MiB.
     pub const MAX_BATCH_BYTES: usize = 8 << 20;
 
+    /// The most messages of a batch. Each takes memory beside its bytes, so this bounds a batch of tiny ones.
+    pub const MAX_BATCH_MESSAGES: usize = 1 << 20;
+
     /// Intervals from `start_ns` on.
     pub fn new(start_ns: u64, interval_ns: u64) -> Self {
         Self { start_ns, interval_ns: interval_ns.max(1), boundary_ns: start_ns + interval_ns }

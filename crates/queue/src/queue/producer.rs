@@ -17,8 +17,8 @@ use crate::error::QueueError;
 use crate::produce::cadence::Cadence;
 use crate::produce::producer::Producer;
 
-/// What the other columns and offsets of a message take while it is encoded. It bounds a batch of tiny messages.
-const ROW_BYTES: usize = 24;
+/// Keys don't count towards the size of a batch, as in a bench. This bounds their memory.
+const MAX_KEY_BYTES: usize = 32 << 20;
 
 /// Sends messages, and commits them in the order in which they were taken. Tasks may share it.
 ///
@@ -65,8 +65,8 @@ struct Shared {
 #[derive(Debug)]
 struct State {
     batch: Batch,
-    /// Its size, with keys and [`ROW_BYTES`].
-    batch_bytes: usize,
+    /// The size of its keys.
+    key_bytes: usize,
     cadence: Cadence,
     /// Whether the batch is full or flushed, and doesn't wait for the end of its interval.
     is_urgent: bool,
@@ -92,7 +92,7 @@ impl QueueProducer {
         };
         let state = Mutex::new(State {
             batch: Batch::default(),
-            batch_bytes: 0,
+            key_bytes: 0,
             cadence: Cadence::new(now_ns.saturating_sub(passed_ns), interval_ns),
             is_urgent: false,
             is_closed: false,
@@ -131,16 +131,18 @@ impl QueueProducer {
         Messages: IntoIterator<Item = (Option<&'a str>, &'a [u8])> + Clone,
     {
         let shared = &self.0;
-        let (mut bytes, mut has_keys) = (0, false);
+        let (mut count, mut bytes, mut key_bytes, mut has_keys) = (0, 0, 0, false);
         for (key, data) in messages.clone() {
-            bytes += key.map_or(0, str::len) + data.len() + ROW_BYTES;
+            count += 1;
+            bytes += data.len();
+            key_bytes += key.map_or(0, str::len);
             has_keys |= key.is_some();
         }
         if has_keys && !shared.rules.has_keys {
             return Err(Error::no_keys(shared.rules.place.clone()));
         }
-        if bytes > Self::MAX_SEND_BYTES {
-            let limit = Self::MAX_SEND_BYTES;
+        if bytes + key_bytes > Self::MAX_SEND_BYTES {
+            let (bytes, limit) = (bytes + key_bytes, Self::MAX_SEND_BYTES);
             return Err(Error::invalid(format!("{bytes} bytes are more than can be sent at once, {limit}")));
         }
         loop {
@@ -155,9 +157,12 @@ impl QueueProducer {
                     state.cadence.start_interval(monotonic_ns());
                     shared.changed.notify_one();
                 }
-                if state.batch.is_empty() || state.batch_bytes + bytes <= shared.rules.max_batch_bytes {
+                let fits = state.batch.bytes() + bytes <= shared.rules.max_batch_bytes
+                    && state.batch.len() + count <= Cadence::MAX_BATCH_MESSAGES
+                    && state.key_bytes + key_bytes <= MAX_KEY_BYTES;
+                if fits || state.batch.is_empty() {
                     messages.into_iter().for_each(|(key, data)| state.batch.push_keyed(key, data));
-                    state.batch_bytes += bytes;
+                    state.key_bytes += key_bytes;
                     return Ok(Confirmation { shared: shared.clone(), batches: state.batches() });
                 }
                 state.is_urgent = true;
@@ -250,7 +255,7 @@ impl State {
         if !is_due {
             return None;
         }
-        (self.batch_bytes, self.is_urgent) = (0, false);
+        (self.key_bytes, self.is_urgent) = (0, false);
         self.closed_batches += 1;
         self.uncommitted.push_back(self.batch.len() as u64);
         let successor = Batch::with_capacity(self.batch.len(), (self.batch.bytes() / 8 * 9).min(max_bytes));

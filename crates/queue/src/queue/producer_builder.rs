@@ -77,8 +77,8 @@ impl ProducerBuilder {
         Self { keys: Some(keys), ..self }
     }
 
-    /// The size at which a batch is committed before its interval is over; 8 MiB by default, 256 MiB at most. A message
-    /// counts with its key and 24 bytes more.
+    /// The size at which a batch is committed before its interval is over; 8 MiB by default, 256 MiB at most. Only the
+    /// messages' contents count. A batch is also full with 1,048,576 messages, or 32 MiB of keys.
     pub fn max_batch_bytes(self, max_batch_bytes: usize) -> Self {
         Self { max_batch_bytes, ..self }
     }

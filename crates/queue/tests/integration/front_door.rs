@@ -92,7 +92,7 @@ async fn the_interval_commits_without_a_flush() {
 async fn tasks_that_share_a_producer_keep_their_order_through_full_batches() {
     let server = server("").await;
     let queue = queue(&server).await;
-    let producer = queue.producer().commit_interval(NEVER).max_batch_bytes(500).open().await.unwrap();
+    let producer = queue.producer().commit_interval(NEVER).max_batch_bytes(20).open().await.unwrap();
     let producer = std::sync::Arc::new(producer);
     let tasks = ["0", "1", "2"].map(|key| {
         let producer = producer.clone();
@@ -331,6 +331,21 @@ async fn a_dropped_message_comes_again_unless_it_was_acknowledged() {
     send(&queue, &["later"]).await;
     let again = next(&mut subscription).await;
     assert_eq!((text(&again), again.redeliveries()), ("dropped", 1));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_the_contents_of_messages_fill_a_batch() {
+    let server = server("").await;
+    let queue = queue(&server).await;
+    let producer = queue.producer().commit_interval(NEVER).max_batch_bytes(30).open().await.unwrap();
+    for _ in 0..4 {
+        producer.send_keyed("a long key", [0; 10]).await.unwrap();
+    }
+    producer.close().await.unwrap();
+    let mut consumer = queue.consumer().open().await.unwrap();
+    for in_file in [3, 1] {
+        assert_eq!(consumer.receive_batch(10).await.unwrap().len(), in_file);
+    }
 }
 
 /// A binding runs them on a runtime of its own.
