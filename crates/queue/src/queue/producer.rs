@@ -3,13 +3,15 @@
 
 use std::collections::VecDeque;
 use std::pin::{Pin, pin};
-use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use s3mq_clock::{Anchor, Timer, monotonic_ns};
-use tokio::sync::{Notify, watch};
-use tokio::task::JoinSet;
+use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::sync::{Notify, OwnedMutexGuard, watch};
+use tokio::task::{JoinSet, coop, yield_now};
 
 use super::{Error, ErrorKind};
 use crate::data::batch::Batch;
@@ -19,6 +21,9 @@ use crate::produce::producer::Producer;
 
 /// Keys don't count towards the size of a batch, as in a bench. This bounds their memory.
 const MAX_KEY_BYTES: usize = 32 << 20;
+
+/// For how long senders may keep a runtime of one thread from committing.
+const YIELD_INTERVAL_NS: u64 = 1_000_000;
 
 /// Sends messages, and commits them in the order in which they were taken. Tasks may share it.
 ///
@@ -54,8 +59,12 @@ struct Shared {
     state: Mutex<State>,
     /// Wakes the task.
     changed: Notify,
-    /// Wakes callers that wait for room.
+    /// Callers that wait for room take turns by this.
+    line: Arc<tokio::sync::Mutex<()>>,
+    /// Wakes the one whose turn it is.
     has_room: Notify,
+    /// When a sender has to yield next; `None` if the runtime has other threads.
+    yield_at_ns: Option<AtomicU64>,
     /// How many batches are committed.
     committed: watch::Receiver<u64>,
     /// How the task ended.
@@ -67,6 +76,8 @@ struct State {
     batch: Batch,
     /// The size of its keys.
     key_bytes: usize,
+    /// The turn of a caller that has found no room. While it lives, nobody passes it.
+    waiting: Weak<OwnedMutexGuard<()>>,
     cadence: Cadence,
     /// Whether the batch is full or flushed, and doesn't wait for the end of its interval.
     is_urgent: bool,
@@ -77,6 +88,16 @@ struct State {
     /// The lengths of the last of them, which aren't known to be committed.
     uncommitted: VecDeque<u64>,
     committed_messages: u64,
+}
+
+/// The task's hold on the producer. However the task ends, by a panic or with its runtime too, no more messages are taken.
+struct Running(Arc<Shared>);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.0.close();
+        self.0.has_room.notify_waiters();
+    }
 }
 
 impl QueueProducer {
@@ -93,6 +114,7 @@ impl QueueProducer {
         let state = Mutex::new(State {
             batch: Batch::default(),
             key_bytes: 0,
+            waiting: Weak::new(),
             cadence: Cadence::new(now_ns.saturating_sub(passed_ns), interval_ns),
             is_urgent: false,
             is_closed: false,
@@ -102,20 +124,21 @@ impl QueueProducer {
         });
         let ((ended, outcome), committed) = (watch::channel(None), producer.committed());
         let (changed, has_room) = (Notify::new(), Notify::new());
-        let shared = Arc::new(Shared { rules, state, changed, has_room, committed, outcome });
-        let of_task = shared.clone();
+        let has_one_thread = Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread;
+        let (line, yield_at_ns) = (Arc::default(), has_one_thread.then(AtomicU64::default));
+        let shared =
+            Arc::new(Shared { rules, state, changed, line, has_room, yield_at_ns, committed, outcome });
+        let running = Running(shared.clone());
         tokio::spawn(async move {
-            let outcome = of_task.append_all(producer).await;
-            drop(background);
-            of_task.state.lock().is_closed = true;
+            let outcome = running.0.append_all(producer).await;
+            drop((background, running));
             ended.send_replace(Some(outcome.map_err(Error::of_queue)));
-            of_task.has_room.notify_waiters();
         });
         Self(shared)
     }
 
-    /// Takes a message, and returns before it is committed. It waits only if the store is several batches behind. Cancel
-    /// safe: a call that is dropped sends nothing.
+    /// Takes a message, and returns before it is committed. It waits only if the store is several batches behind, and then
+    /// callers take turns. Cancel safe: a call that is dropped sends nothing.
     pub async fn send(&self, data: impl AsRef<[u8]>) -> Result<Confirmation, Error> {
         self.send_all([(None, data.as_ref())]).await
     }
@@ -145,13 +168,18 @@ impl QueueProducer {
             let (bytes, limit) = (bytes + key_bytes, Self::MAX_SEND_BYTES);
             return Err(Error::invalid(format!("{bytes} bytes are more than can be sent at once, {limit}")));
         }
-        loop {
+        shared.cooperate().await;
+        let mut turn = None;
+        'waiting: loop {
             // It gets every notification from its creation on.
             let has_room = shared.has_room.notified();
-            {
+            'taking: {
                 let mut state = shared.state.lock();
                 if state.is_closed {
-                    break;
+                    break 'waiting;
+                }
+                if turn.is_none() && state.waiting.strong_count() > 0 {
+                    break 'taking;
                 }
                 if state.batch.is_empty() {
                     state.cadence.start_interval(monotonic_ns());
@@ -166,10 +194,15 @@ impl QueueProducer {
                     return Ok(Confirmation { shared: shared.clone(), batches: state.batches() });
                 }
                 state.is_urgent = true;
+                state.waiting = turn.as_ref().map(Arc::downgrade).unwrap_or_default();
+                shared.changed.notify_one();
             }
-            shared.changed.notify_one();
-            has_room.await;
+            match turn {
+                None => turn = Some(Arc::new(shared.line.clone().lock_owned().await)),
+                Some(_) => has_room.await,
+            }
         }
+        drop(turn);
         Err(self.failed().await)
     }
 
@@ -292,6 +325,18 @@ impl Shared {
         producer.finish().await.map(drop)
     }
 
+    /// Lets the producer's tasks run beside a sender that never waits.
+    async fn cooperate(&self) {
+        coop::consume_budget().await;
+        // The budget counts calls, however long the sender computes between them.
+        if let Some(yield_at_ns) = &self.yield_at_ns
+            && monotonic_ns() >= yield_at_ns.load(Relaxed)
+        {
+            yield_now().await;
+            yield_at_ns.store(monotonic_ns() + YIELD_INTERVAL_NS, Relaxed);
+        }
+    }
+
     /// The state, with the messages of all committed batches counted.
     fn counted(&self) -> parking_lot::MutexGuard<'_, State> {
         let committed = *self.committed.borrow();
@@ -319,6 +364,8 @@ impl Shared {
     async fn outcome(&self) -> Result<(), Error> {
         let outcome =
             self.outcome.clone().wait_for(Option::is_some).await.ok().and_then(|ended| ended.clone());
-        outcome.unwrap_or_else(|| Err(Error::new(ErrorKind::Closed, "the producer's runtime has ended")))
+        outcome.unwrap_or_else(|| {
+            Err(Error::new(ErrorKind::Closed, "the producer has panicked, or its runtime has ended"))
+        })
     }
 }

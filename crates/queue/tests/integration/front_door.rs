@@ -1,5 +1,6 @@
 //! `Queue` and what it opens.
 
+use std::pin::pin;
 use std::time::{Duration, SystemTime};
 
 use crate::common::streams::{PLAIN_PROTOCOL, table};
@@ -10,6 +11,7 @@ use s3mq_queue::{
     Error, ErrorKind, Message, Queue, QueueBuilder, QueueSubscription, Remedy, StartAt, SubscriptionType,
 };
 use s3mq_server::{Faults, Server};
+use tokio::task::coop::unconstrained;
 
 const NEVER: Duration = Duration::from_secs(3_600);
 
@@ -346,6 +348,50 @@ async fn only_the_contents_of_messages_fill_a_batch() {
     for in_file in [3, 1] {
         assert_eq!(consumer.receive_batch(10).await.unwrap().len(), in_file);
     }
+}
+
+#[tokio::test]
+async fn a_sender_that_never_waits_lets_its_only_thread_commit() {
+    let server = server("").await;
+    let producer = queue(&server).await.producer().commit_interval(Duration::ZERO).open().await.unwrap();
+    let first = producer.send("").await.unwrap();
+    while !first.is_committed() {
+        std::thread::sleep(Duration::from_millis(2));
+        let other = tokio::spawn(async {});
+        producer.send("").await.unwrap();
+        assert!(other.is_finished());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn small_messages_do_not_pass_a_large_one_that_waits() {
+    let server = server("").await;
+    let queue = queue(&server).await;
+    let producer = queue.producer().commit_interval(NEVER).max_batch_bytes(5).open().await.unwrap();
+    producer.send("a").await.unwrap();
+    let mut large = pin!(unconstrained(producer.send("large")));
+    let was_taken = large.as_mut().now_or_never().is_some();
+    let (small, ()) = futures::join!(unconstrained(producer.send("b")), async {
+        if !was_taken {
+            large.await.unwrap();
+        }
+    });
+    small.unwrap();
+    producer.close().await.unwrap();
+    let mut consumer = queue.consumer().open().await.unwrap();
+    for expected in ["a", "large", "b"] {
+        assert_eq!(text(&consumer.receive().await.unwrap()), expected);
+    }
+}
+
+#[test]
+fn a_producer_whose_runtime_has_ended_takes_no_message() {
+    let [first, second] = [(); 2].map(|()| tokio::runtime::Runtime::new().unwrap());
+    let server = second.block_on(server(""));
+    let producer = first.block_on(async { queue(&server).await.producer().open().await.unwrap() });
+    drop(first);
+    assert_eq!(described(second.block_on(producer.send("a"))), (ErrorKind::Closed, None));
+    second.block_on(server.shutdown());
 }
 
 /// A binding runs them on a runtime of its own.
