@@ -144,6 +144,15 @@ fn common(option: Arg) -> Arg {
     }
 }
 
+/// `send` ignores `S3MQ_GROUP_COMMIT`, which people export for their benches.
+fn without_variables_of_benches(command: clap::Command) -> clap::Command {
+    let is_send = command.get_name() == "send";
+    command.mut_args(|option| match is_send && option.get_id() == "group_commit" {
+        true => option.env(None::<&str>),
+        false => option,
+    })
+}
+
 /// Parses the command line of another program whose options work like ours. Exits if it is invalid.
 pub fn parse<Args: Parser>() -> Args {
     let matches = Args::command().mut_args(common).get_matches();
@@ -212,6 +221,7 @@ impl Cli {
         static DEFINITION: LazyLock<clap::Command> = LazyLock::new(|| {
             Cli::command()
                 .mut_subcommands(|command| with_earlier_options(with_config_file(command).mut_args(common)))
+                .mut_subcommands(without_variables_of_benches)
                 .mut_subcommands(help::arranged)
         });
         DEFINITION.clone()

@@ -298,7 +298,7 @@ fn a_signal_ends_both_commands_while_the_store_is_frozen() {
 }
 
 #[test]
-fn send_commits_in_a_group_and_takes_no_retention_from_a_bench() {
+fn send_commits_in_a_group_and_takes_neither_that_nor_retention_from_a_bench() {
     let store = Store::start();
     store
         .s3mq("send --lake-path t --group-commit")
@@ -312,6 +312,8 @@ fn send_commits_in_a_group_and_takes_no_retention_from_a_bench() {
     assert_eq!(received(&store, ""), "a\n");
     send(&store, "--retention 10s", "").refuses(&["--retention"]);
     send(&store, "--group-commit --commit-interval auto", "").refuses(&["--group-commit"]);
+    let alone = store.s3mq("send --lake-path t --commit-interval auto").env("S3MQ_GROUP_COMMIT", "true");
+    alone.stdin_of("b\n").run().exits(0);
 }
 
 #[test]
