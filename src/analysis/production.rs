@@ -2,7 +2,9 @@
 
 use crate::model::config::{CommitInterval, PollPolicy, value_name};
 use crate::model::result::RunInfo;
-use s3mq_queue::{ConsumerOptions, DataCompression, DataEncoding, ProducerOptions, RetentionOptions};
+use s3mq_queue::{
+    ConsumerOptions, DataCompression, DataEncoding, ProducerOptions, RetentionOptions, SubscriptionOptions,
+};
 
 /// A sentence with the commands and one with the calls of the library. They name the commit interval, and otherwise what
 /// isn't the default.
@@ -44,6 +46,11 @@ pub(super) fn in_production(info: &RunInfo) -> Vec<String> {
         let (name, kind) = (subscribed.name, subscribed.options.subscription_type);
         commands += &format!("; s3mq receive --subscription {name} --subscription-type {kind}{hedging}");
         calls += &format!("; queue.subscription(\"{name}\").subscription_type(SubscriptionType::{kind:?})");
+        let others = subscription_calls(&subscribed.options);
+        if !others.is_empty() {
+            commands += " (only the library has this subscription's other settings)";
+        }
+        calls += &others;
     }
     if info.poll.poll == PollPolicy::Fixed {
         let reader = if run.subscription.subscription.is_some() { "" } else { "; queue.consumer()" };
@@ -56,6 +63,24 @@ pub(super) fn in_production(info: &RunInfo) -> Vec<String> {
         calls += &format!("; Queue::builder(url){off}");
     }
     vec![format!("In production: {commands}."), format!("In the library: {calls}.")]
+}
+
+/// The calls for the times and limits that aren't the default.
+fn subscription_calls(options: &SubscriptionOptions) -> String {
+    let times = |options: &SubscriptionOptions| {
+        [
+            ("ack_interval", Some(options.ack_interval)),
+            ("lease", Some(options.lease)),
+            ("nack_delay", Some(options.nack_delay)),
+            ("ack_timeout", options.ack_timeout),
+        ]
+    };
+    let defaults = times(&SubscriptionOptions::default());
+    let changed = times(options).into_iter().filter(|time| !defaults.contains(time));
+    let times = changed.filter_map(|(name, time)| {
+        Some(format!(".{name}(Duration::from_millis({}))", time?.as_millis().max(1)))
+    });
+    times.chain(options.max_redeliveries.map(|most| format!(".max_redeliveries({most})"))).collect()
 }
 
 #[cfg(test)]
@@ -83,5 +108,11 @@ mod tests {
         let polling = ".keys(true); queue.consumer().poll_interval(Duration::from_micros(100000)); \
                        Queue::builder(url).notifications(false).";
         assert!(in_production(&info_of("--keys 5 --poll fixed"))[1].ends_with(polling));
+        let flags = "--subscription a --ack-interval-ms 200 --lease-seconds 10 --nack-delay-ms 50 \
+                     --ack-timeout-seconds 5 --max-redeliveries 3";
+        let calls = "Exclusive).ack_interval(Duration::from_millis(200)).lease(Duration::from_millis(10000))\
+                     .nack_delay(Duration::from_millis(50)).ack_timeout(Duration::from_millis(5000)).max_redeliveries(3).";
+        let said = in_production(&info_of(flags));
+        assert!(said[0].contains("only the library") && said[1].ends_with(calls), "{said:?}");
     }
 }

@@ -50,7 +50,7 @@ impl ProducerBuilder {
 
     /// How often a batch is committed; every second by default. With zero (the bench's `auto`), as soon as the last one is.
     pub fn commit_interval(self, commit_interval: Duration) -> Self {
-        Self { commit_interval: commit_interval.max(Cadence::MIN_INTERVAL), ..self }
+        Self { commit_interval, ..self }
     }
 
     /// Shares commits with the table's other producers that do so: once an interval, one of them commits the data files of
@@ -124,7 +124,7 @@ impl ProducerBuilder {
     pub async fn open(self) -> Result<QueueProducer, Error> {
         self.check()?;
         self.queue.check_store(Needs::Write).await?;
-        let lake = self.queue.lake.bound();
+        let (lake, interval) = (self.queue.lake.bound(), self.commit_interval.max(Cadence::MIN_INTERVAL));
         let columns = |has_keys: bool| Vec::from_iter(has_keys.then_some(OptionalColumn::Key));
         let wanted = columns(self.keys != Some(false));
         let opened = Box::pin(open_or_create(&lake, &wanted, self.options.append_to_existing));
@@ -139,7 +139,7 @@ impl ProducerBuilder {
         }
         let options = ProducerOptions {
             columns: columns(has_keys),
-            group_commit: self.group_commit.then_some(self.commit_interval),
+            group_commit: self.group_commit.then_some(interval),
             ..self.options.clone()
         };
         let producer = Producer::start(&lake, options, opened);
@@ -153,7 +153,7 @@ impl ProducerBuilder {
         });
         let background = JoinSet::from_iter(retention.map(|options| retain(lake.clone(), options)));
         let rules = Rules {
-            interval: self.commit_interval,
+            interval,
             is_in_group: self.group_commit,
             max_batch_bytes: self.max_batch_bytes,
             has_keys,
@@ -168,8 +168,8 @@ impl ProducerBuilder {
         if let Some(retention) = self.retention {
             check_duration("retention", retention, RetentionOptions::MIN_RETENTION)?;
         }
-        if self.group_commit && self.commit_interval <= Cadence::MIN_INTERVAL {
-            return Err(Error::invalid("group_commit needs a commit_interval of more than 1 ms".to_owned()));
+        if self.group_commit && self.commit_interval < Cadence::MIN_INTERVAL {
+            return Err(Error::invalid("group_commit needs a commit_interval of at least 1 ms".to_owned()));
         }
         if self.max_batch_bytes > QueueProducer::MAX_SEND_BYTES {
             return Err(Error::invalid("max_batch_bytes must be at most 256 MiB".to_owned()));

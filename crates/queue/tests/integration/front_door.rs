@@ -79,7 +79,7 @@ async fn messages_of_one_interval_share_a_file_with_and_without_keys() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_interval_commits_without_a_flush() {
     let server = server("").await;
-    for (interval_ms, is_in_group) in [(0, false), (20, false), (20, true)] {
+    for (interval_ms, is_in_group) in [(0, false), (20, false), (1, true), (20, true)] {
         let builder = queue(&server).await.producer().commit_interval(Duration::from_millis(interval_ms));
         let producer = builder.group_commit(is_in_group).open().await.unwrap();
         for sent in 1..=3 {
