@@ -295,6 +295,7 @@ impl<T: LeaseState> LeaseObject<T> {
     }
 
     fn failed(&self, error: &Error) -> LeaseError {
+        self.store.note_cause(&self.key, error);
         let detail = StorageError::of_request(self.store.config(), "the lease", error).to_string();
         LeaseError::Store { key: self.key.clone(), detail }
     }

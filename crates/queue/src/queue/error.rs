@@ -6,8 +6,9 @@ use std::sync::Arc;
 use crate::data::columns::OptionalColumn;
 use crate::error::{Obstacle, QueueError};
 use crate::lease::LeaseError;
+use crate::log::lake::Lake;
 use crate::storage::remedy::Remedy;
-use crate::storage::{ConfigError, Diagnosis, StorageError};
+use crate::storage::{Cause, ConfigError, Diagnosis, StorageError};
 use crate::subscription::SubscriptionError;
 
 /// What went wrong, by what the caller can do about it.
@@ -87,6 +88,9 @@ impl Error {
                 Some(Remedy::Endpoint)
             }
             ConfigError::Missing("MINIO_S3_BUCKET" | "AWS_S3_BUCKET", _) => Some(Remedy::Bucket),
+            ConfigError::Missing("MINIO_S3_ACCESS_KEY" | "MINIO_S3_SECRET_ACCESS_KEY", _) => {
+                Some(Remedy::AwsBackend)
+            }
             _ => None,
         };
         Self { remedy, ..Self::caused_by(ErrorKind::Invalid, error) }
@@ -122,7 +126,7 @@ impl Error {
         }
     }
 
-    pub(super) fn of_subscription(error: SubscriptionError) -> Self {
+    pub(super) fn of_subscription(error: SubscriptionError, lake: &Lake) -> Self {
         let kind = match error {
             SubscriptionError::Queue(error) => return Self::of_queue(error),
             SubscriptionError::Held { .. } | SubscriptionError::Lease(LeaseError::Held { .. }) => {
@@ -130,7 +134,16 @@ impl Error {
             }
             SubscriptionError::Lease(LeaseError::Superseded { .. }) => ErrorKind::TakenOver,
             SubscriptionError::Lease(LeaseError::Ended(_)) => ErrorKind::Closed,
-            SubscriptionError::Lease(LeaseError::Store { .. }) => ErrorKind::Unavailable,
+            SubscriptionError::Lease(LeaseError::Store { ref key, .. }) => {
+                let (kind, remedy) = match lake.store().cause(key) {
+                    Cause::Credentials => (ErrorKind::Credentials, None),
+                    Cause::Stalled => (ErrorKind::Unavailable, Some(Remedy::StallTimeout)),
+                    Cause::TimedOut => (ErrorKind::Unavailable, Some(Remedy::RequestTimeout)),
+                    Cause::Temporary => (ErrorKind::Unavailable, Some(Remedy::RetryTimeout)),
+                    Cause::Other => (ErrorKind::Other, None),
+                };
+                return Self { remedy, ..Self::caused_by(kind, error) };
+            }
             SubscriptionError::Lease(_) => ErrorKind::Other,
             SubscriptionError::OtherType { .. } | SubscriptionError::NotCumulative { .. } => {
                 ErrorKind::Invalid

@@ -95,14 +95,16 @@ impl Queue {
 
     /// The names of its subscriptions.
     pub async fn subscriptions(&self) -> Result<Vec<String>, Error> {
-        let names = list_subscriptions(&self.lake).await.map_err(Error::of_subscription)?;
+        let names = list_subscriptions(&self.lake)
+            .await
+            .map_err(|error| Error::of_subscription(error, &self.lake))?;
         Ok(names.iter().map(ToString::to_string).collect())
     }
 
     /// The state of a subscription, as its consumers last saved it.
     pub async fn statistics(&self, subscription: &str) -> Result<Statistics, Error> {
         let stats = subscription_stats(&self.lake, &name_of(subscription)?).await;
-        stats.map(Statistics::of).map_err(Error::of_subscription)
+        stats.map(Statistics::of).map_err(|error| Error::of_subscription(error, &self.lake))
     }
 
     /// Moves a subscription that has no consumer. All messages before the returned position count as acknowledged, and none
@@ -110,12 +112,16 @@ impl Queue {
     pub async fn seek(&self, subscription: &str, to: StartAt) -> Result<Position, Error> {
         let (name, lake) = (name_of(subscription)?, self.lake.bound());
         let start = resolve(to, &lake).await?;
-        seek_subscription(&lake, &name, start).await.map_err(Error::of_subscription)
+        seek_subscription(&lake, &name, start)
+            .await
+            .map_err(|error| Error::of_subscription(error, &self.lake))
     }
 
     /// Deletes a subscription that has no consumer.
     pub async fn delete_subscription(&self, subscription: &str) -> Result<(), Error> {
-        delete_subscription(&self.lake, &name_of(subscription)?).await.map_err(Error::of_subscription)
+        delete_subscription(&self.lake, &name_of(subscription)?)
+            .await
+            .map_err(|error| Error::of_subscription(error, &self.lake))
     }
 
     /// Runs the preflight before the first write: on a store that ignores conditions, writers overwrite each other.

@@ -7,6 +7,7 @@ use super::{ConsumerBuilder, Error, ErrorKind, Message, Queue, check_duration, n
 use crate::consume::consumer::ConsumerOptions;
 use crate::consume::position::Position;
 use crate::consume::start_at::StartAt;
+use crate::log::lake::Lake;
 use crate::storage::Needs;
 use crate::subscription::{
     Delivery, Subscription, SubscriptionError, SubscriptionHandle, SubscriptionMonitor, SubscriptionOptions,
@@ -116,9 +117,9 @@ impl SubscriptionBuilder {
             }
             opened => opened,
         };
-        let subscription = opened.map_err(Error::of_subscription)?;
+        let subscription = opened.map_err(|error| Error::of_subscription(error, &lake))?;
         let monitor = SubscriptionMonitor::new(&lake, name);
-        Ok(QueueSubscription { handle: subscription.handle(), subscription, monitor, failure: None })
+        Ok(QueueSubscription { handle: subscription.handle(), subscription, monitor, lake, failure: None })
     }
 }
 
@@ -134,6 +135,7 @@ pub struct QueueSubscription {
     subscription: Subscription,
     handle: Arc<SubscriptionHandle>,
     monitor: SubscriptionMonitor,
+    lake: Lake,
     failure: Option<Error>,
 }
 
@@ -168,24 +170,28 @@ impl QueueSubscription {
                     return lost(format!("versions {first} to {last} expired before they were acknowledged"));
                 }
                 Ok(Delivery::End(_)) => {}
-                Err(error) => self.failure = Some(Error::of_subscription(error)),
+                Err(error) => self.failure = Some(Error::of_subscription(error, &self.lake)),
             }
         }
     }
 
     /// Saves all acknowledgements. They are durable when this returns.
     pub async fn flush(&self) -> Result<(), Error> {
-        self.handle.flush().await.map_err(Error::of_subscription)
+        self.handle.flush().await.map_err(|error| Error::of_subscription(error, &self.lake))
     }
 
     /// Like [`Queue::statistics`], but a later call reads only what has changed. Acknowledgements count once they are saved.
     pub async fn statistics(&mut self) -> Result<Statistics, Error> {
-        self.monitor.stats().await.map(Statistics::of).map_err(Error::of_subscription)
+        self.monitor
+            .stats()
+            .await
+            .map(Statistics::of)
+            .map_err(|error| Error::of_subscription(error, &self.lake))
     }
 
     /// Saves all acknowledgements and gives the subscription back. Other consumers get what isn't acknowledged.
     pub async fn close(self) -> Result<(), Error> {
-        self.subscription.close().await.map_err(Error::of_subscription)
+        self.subscription.close().await.map_err(|error| Error::of_subscription(error, &self.lake))
     }
 }
 

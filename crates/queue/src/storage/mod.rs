@@ -5,6 +5,7 @@
 
 mod admin;
 mod availability;
+mod causes;
 mod config;
 mod counting;
 mod credentials;
@@ -42,6 +43,7 @@ use object_store::{ClientOptions, ObjectStore, RetryConfig};
 
 pub use admin::Admin;
 pub use availability::{Availability, AvailableTime, Outage, StoreStalls};
+pub(crate) use causes::Cause;
 pub use config::{Addressing, Backend, Config, ConfigError, Credentials, Overrides};
 pub use counting::{RequestRow, Requests};
 pub(crate) use error::{CHECK, Diagnosis, advice};
@@ -74,6 +76,7 @@ pub struct Store {
     retrying: RetryingStore,
     admin: Admin,
     requests: Arc<RequestCounts>,
+    causes: Arc<causes::Causes>,
     hedges: bool,
     listens: bool,
 }
@@ -168,6 +171,7 @@ impl Store {
             hidden: None,
         };
         Ok(Self {
+            causes: Arc::default(),
             admin: Admin { client, config: config.clone(), objects: objects.clone() },
             retrying: objects.clone(),
             objects: Arc::new(objects),

@@ -208,6 +208,8 @@ pub(crate) struct RequestFailed {
     pub outage: Option<Duration>,
     /// Whether the last failure was retryable: the request was given up, but might have succeeded later.
     pub is_retryable: bool,
+    /// Whether the last attempt took longer than the request timeout.
+    pub is_timed_out: bool,
 }
 
 impl RequestFailed {
@@ -310,7 +312,7 @@ impl RetryingStore {
                 ..=1 => detail,
                 _ => format!("{detail} ({}, {attempts} attempts in {seconds:.1} s)", request()),
             };
-            RequestFailed { text, attempts, outcome, outage, is_retryable }
+            RequestFailed { text, attempts, outcome, outage, is_retryable, is_timed_out: false }
         };
         let (mut attempts, mut last) = (0, Outcome::default());
         loop {
@@ -331,7 +333,8 @@ impl RetryingStore {
                     return None;
                 }
                 Some(Err(wrapped(error, is_retryable || last.is_of_kms(), |error| {
-                    let advice = if is_timeout(error) { self.timeout_advice() } else { String::new() };
+                    let is_timed_out = is_timeout(error);
+                    let advice = if is_timed_out { self.timeout_advice() } else { String::new() };
                     // The client reports every 409 as an object that exists.
                     let detail = match (last.status, last.is_temporary()) {
                         (Some(status), true) => format!("the store answers {status}, {}", last.said()),
@@ -340,7 +343,10 @@ impl RetryingStore {
                         }
                         _ => one_line(error) + &advice,
                     };
-                    failed(attempts, last.clone(), None, is_retryable, detail)
+                    RequestFailed {
+                        is_timed_out,
+                        ..failed(attempts, last.clone(), None, is_retryable, detail)
+                    }
                 })))
             };
             tokio::select! {

@@ -394,6 +394,15 @@ fn a_producer_whose_runtime_has_ended_takes_no_message() {
     second.block_on(server.shutdown());
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_refused_lease_is_not_an_unavailable_store() {
+    for (code, kind) in [("AccessDenied", ErrorKind::Other), ("ExpiredToken", ErrorKind::Credentials)] {
+        let rule = "[[rule]]\nmethod = 'PUT'\nkey = '*/cursor.json'\naction = 'status'\nstatus = 403";
+        let server = server(&format!("{rule}\ncode = '{code}'")).await;
+        assert_eq!(described(queue(&server).await.subscription("billing").open().await), (kind, None));
+    }
+}
+
 /// A binding runs them on a runtime of its own.
 #[expect(dead_code, reason = "it only has to compile")]
 fn futures_can_be_sent_to_other_threads(queue: Queue) {
