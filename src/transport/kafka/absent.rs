@@ -10,9 +10,7 @@ pub(crate) enum Cluster {}
 
 impl Cluster {
     pub(crate) fn new(_: &KafkaArgs) -> Result<Self, Failure> {
-        Err(Failure::usage(
-            "this s3mq was built without Kafka; build it with `--features kafka`, or use a release binary or the image",
-        ))
+        Err(Failure::usage("this s3mq was built without Kafka; build it with `--features kafka`"))
     }
 
     pub(crate) fn of_worker(args: &KafkaArgs) -> Result<Self, Failure> {

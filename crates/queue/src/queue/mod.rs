@@ -1,5 +1,6 @@
-//! The front door: a [`Queue`], and the producers, consumers and subscriptions that it opens. Its types can all grow, and
-//! none of them is a dependency's.
+//! The front door: a [`Queue`], and the producers, consumers and subscriptions that it opens. The types that it defines can
+//! grow. Those that it shares with the low level can't: `DataCompression`, `DataEncoding`, `SubscriptionType` and `Position`.
+//! None is a dependency's.
 
 mod consumer;
 mod error;
@@ -101,7 +102,8 @@ impl Queue {
         Ok(names.iter().map(ToString::to_string).collect())
     }
 
-    /// The state of a subscription, as its consumers last saved it.
+    /// The state of a subscription, as its consumers last saved it. Each call reads everything anew; for repeated calls
+    /// there are [`QueueSubscription::statistics`] and [`SubscriptionMonitor`](crate::SubscriptionMonitor).
     pub async fn statistics(&self, subscription: &str) -> Result<Statistics, Error> {
         let stats = subscription_stats(&self.lake, &name_of(subscription)?).await;
         stats.map(Statistics::of).map_err(|error| Error::of_subscription(error, &self.lake))
