@@ -9,15 +9,14 @@ use crate::error::{Obstacle, QueueError};
 use crate::log::entry::{ENGINE_INFO, commit_of_metadata};
 use crate::log::lake::Lake;
 use crate::random;
-use crate::table::access::{APPEND_ONLY, CREATED_BY};
+use crate::table::access::{APPEND_ONLY, CREATED_BY, is_append_only};
 use crate::table::commit::Committer;
 use crate::table::open::{Opened, open, snapshot};
 
 /// Opens a table to remove rows from it. If it is append-only, changes that if `clear` is set, and fails otherwise.
 pub(super) async fn open_for_removal(lake: &Lake, clear: bool) -> Result<Opened, QueueError> {
     let opened = open(lake).await?;
-    if opened.metadata.configuration.get(APPEND_ONLY).is_none_or(|value| !value.eq_ignore_ascii_case("true"))
-    {
+    if !is_append_only(&opened.metadata) {
         return Ok(opened);
     }
     if !clear {

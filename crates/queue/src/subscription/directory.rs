@@ -168,7 +168,7 @@ pub(super) async fn member_ids(
     assignment: &State,
 ) -> Result<BTreeSet<Uuid>, LeaseError> {
     let key = name.object_key(lake, MEMBERS);
-    let keys = keys(lake, &key).await;
+    let keys = keys(lake, &key).await.inspect_err(|error| lake.store().note_cause(&key, error));
     let keys = keys.map_err(|error| LeaseError::Store { key, detail: format!("LIST failed: {error}") })?;
     let listed = keys.iter().filter_map(|key| member_of(&format!("{MEMBERS}/{}", key.filename()?)));
     let named = assignment.slots.values().flat_map(|slot| [slot.owner, slot.next_owner]).flatten();
