@@ -366,3 +366,13 @@ fn the_rest_of_a_snapshot_that_has_expired_is_reported() {
     })
     .unwrap();
 }
+
+#[test]
+fn a_subscription_that_is_in_use_names_its_type() {
+    simulate(2, async |world| {
+        world.stream().await;
+        let error = Subscription::open(&world.lake, name(), Default::default()).await.unwrap_err();
+        assert!(matches!(error, SubscriptionError::OtherType { existing: Shared, .. }), "{error}");
+    })
+    .unwrap();
+}

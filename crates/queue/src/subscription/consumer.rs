@@ -101,6 +101,9 @@ impl Subscription {
         let lake = &lake.bound();
         bind(lake, &name, options.consumer.start).await?;
         let (id, subscription_type) = (random::id(), options.subscription_type);
+        let cursor = cursor_object(lake, &name).read().await?;
+        // Fails for a subscription of another type before anything is written or waited for.
+        State::of_type(cursor.as_ref().map(|(record, _)| record), lake, &name, subscription_type)?;
         let has_members = subscription_type.has_members();
         let (taken, has_waited) = match has_members {
             true => (take_part(lake, &name, id, &options).await?, false),
@@ -605,9 +608,6 @@ async fn take_part(
     id: Uuid,
     options: &SubscriptionOptions,
 ) -> Result<Taken<State>, SubscriptionError> {
-    let cursor = cursor_object(lake, name).read().await?;
-    // Fails for a subscription of another type before anything is written.
-    State::of_type(cursor.as_ref().map(|(record, _)| record), lake, name, options.subscription_type)?;
     let own = member_object(lake, name, id);
     let new = |_: Option<&_>| State::of_type(None, lake, name, options.subscription_type);
     own.take(&mut Watch::default(), &holder(id), options.lease, new).await
