@@ -18,6 +18,7 @@ use crate::consume::position::Position;
 use crate::lease::{Lease, LeaseError};
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
+use crate::storage::Cause;
 
 /// Why nothing was delivered for a while.
 #[derive(
@@ -242,7 +243,13 @@ impl SubscriptionHandle {
         }
         while !self.lease.is_held() {
             if let Some(over) = self.lease.is_over().or_else(|| self.lease.failure()) {
-                return Err(over.into());
+                let store = self.lake.store();
+                return Err(match over {
+                    LeaseError::Store { key, .. } if matches!(store.cause(&key), Cause::Stalled) => {
+                        self.lake.stalled(format!("PUT of {key}"), store.config().stall_timeout).into()
+                    }
+                    over => over.into(),
+                });
             }
             let since = Instant::now();
             // Nothing notifies of a late renewal.

@@ -44,7 +44,12 @@ fn without_a_store_a_subscription_ends_at_the_stall_timeout() {
         let mut subscription = world.acknowledge_some(&lake).await;
         world.bucket.lock().outage = Some((503, "ServiceUnavailable", false));
         let since = Instant::now();
-        while next(&mut subscription).await.is_ok() {}
+        let error = loop {
+            if let Err(error) = timeout(60 * SECOND, next(&mut subscription)).await.unwrap() {
+                break error;
+            }
+        };
+        assert!(matches!(error, SubscriptionError::Queue(QueueError::Stalled { .. })), "{error}");
         assert!(
             (STALL_TIMEOUT..STALL_TIMEOUT + 2 * SECOND).contains(&since.elapsed()),
             "{:?}",
