@@ -38,6 +38,8 @@ pub(super) struct Counted {
     /// Those of the backlog that were dispatched.
     pub dispatched: u64,
     pub next_version: u64,
+    /// The first version that was counted. It is after the cursors if the log was cleaned.
+    pub first_version: u64,
 }
 
 /// What earlier counts have found in one table.
@@ -73,7 +75,7 @@ impl Backlog {
         let Some(known) = known else { return Ok(Counted::default()) };
         let first = known.max(mark.version);
         let end = latest_version(lake, known.max(self.unread.0.end.saturating_sub(1))).await? + 1;
-        let mut counted = Counted { next_version: end, ..Counted::default() };
+        let mut counted = Counted { next_version: end, first_version: first, ..Counted::default() };
         let Some(read) = cursors.values().map(Cursor::read).max() else { return Ok(counted) };
         let unread = version_after(read).max(first).min(end);
 

@@ -1,6 +1,7 @@
 //! Statistics of subscriptions.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use serde::Serialize;
 
@@ -12,6 +13,7 @@ use super::state::State;
 use super::{SubscriptionError, SubscriptionType};
 use crate::consume::position::Position;
 use crate::error::QueueError;
+use crate::log::cleaned::held_no_message;
 use crate::log::entry::Entry;
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
@@ -60,12 +62,13 @@ pub struct SubscriptionMonitor {
     /// The table that `backlog` is of.
     table: Option<String>,
     backlog: Backlog,
+    has_warned: bool,
 }
 
 impl SubscriptionMonitor {
     /// Sends no request.
     pub fn new(lake: &Lake, name: SubscriptionName) -> Self {
-        Self { lake: lake.clone(), name, table: None, backlog: Backlog::default() }
+        Self { lake: lake.clone(), name, table: None, backlog: Backlog::default(), has_warned: false }
     }
 
     /// The subscription's state now.
@@ -91,6 +94,9 @@ impl SubscriptionMonitor {
             state.slots.iter().map(|(slot, record)| (*slot, Cursor::from(&record.cursor))).collect();
         let mark_delete_position = state.mark_delete();
         let counted = self.backlog.count(&self.lake, state.subscription_type, &cursors).await?;
+        if mark_delete_position.version < counted.first_version && !self.has_warned {
+            self.warn_if_lost(mark_delete_position.version..=counted.first_version - 1).await?;
+        }
         Ok(SubscriptionStats {
             name: self.name.clone(),
             subscription_type: state.subscription_type,
@@ -103,6 +109,20 @@ impl SubscriptionMonitor {
             held_by,
             consumers,
         })
+    }
+
+    /// Without this, a subscription whose backlog has expired looks drained.
+    async fn warn_if_lost(&mut self, gone: RangeInclusive<u64>) -> Result<(), QueueError> {
+        let lake = self.lake.bound();
+        self.table.iter().try_for_each(|table| lake.found_table(table, false, *gone.start()))?;
+        if !held_no_message(&lake, &gone).await? {
+            self.has_warned = true;
+            let (name, (first, last)) = (&self.name, gone.into_inner());
+            tracing::warn!(
+                "subscription {name}: versions {first} to {last} are gone unacknowledged, and aren't in its backlog"
+            );
+        }
+        Ok(())
     }
 }
 
