@@ -100,6 +100,9 @@ impl StartAt {
             Self::Age(age) => lake.store().now_ms().saturating_sub(millis(age)),
             _ => i64::MIN,
         };
+        if time_ms > lake.store().now_ms().saturating_add(MAX_SKEW_MS) {
+            tracing::warn!("{self} is in the future; it counts as now");
+        }
         let first = Box::pin(first_since(lake, oldest, time_ms)).await?;
         if first > oldest {
             // The log may have been cleaned during the search.
