@@ -101,6 +101,12 @@ impl QueueBuilder {
     pub async fn open(self) -> Result<Queue, Error> {
         let path: LakePath =
             self.url.parse().map_err(|problem| Error::invalid(format!("the queue's URL {problem}")))?;
+        if path.bucket.is_none() && self.url.contains(":/") {
+            return Err(Error::invalid(format!(
+                "the queue's URL {:?} must be s3://BUCKET/PATH or a PATH",
+                self.url
+            )));
+        }
         let (config, variables) = self.resolve(path.bucket)?;
         let store = Store::connect_with(config, Arc::new(variables), None).await;
         // The settings are valid, so what fails is the search for credentials.

@@ -98,7 +98,8 @@ impl SubscriptionBuilder {
         let (name, reading) = (name_of(&self.name)?, self.reading.checked()?);
         let SubscriptionOptions { lease, ack_interval, nack_delay, ack_timeout, .. } = self.options;
         let least = Duration::from_millis(1);
-        check_duration("lease", lease, least)?;
+        // A lease that is shorter than a request runs out before its renewal is answered.
+        check_duration("lease", lease, Duration::from_millis(100))?;
         check_duration("ack_interval", ack_interval, least)?;
         check_duration("ack_timeout", ack_timeout.unwrap_or(least), least)?;
         check_duration("nack_delay", nack_delay, Duration::ZERO)?;

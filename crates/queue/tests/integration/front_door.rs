@@ -279,6 +279,7 @@ async fn errors_have_kinds_and_remedies() {
     let server = server("").await;
     let invalid = (ErrorKind::Invalid, None);
     assert_eq!(described(builder(&server, "gs://s3mq/orders").open().await), invalid);
+    assert_eq!(described(builder(&server, "s3:/s3mq/orders").option("bucket", "s3mq").open().await), invalid);
     let no_bucket = builder(&server, "s3://another/orders").open().await;
     assert_eq!(described(no_bucket), (ErrorKind::Invalid, Some(Remedy::CreateBucket)));
     let wrong_key = builder(&server, "s3://s3mq/orders").option("secret_access_key", "wrong").open().await;
@@ -292,7 +293,7 @@ async fn errors_have_kinds_and_remedies() {
         invalid
     );
     assert_eq!(described(queue.subscription("a/b").open().await), invalid);
-    assert_eq!(described(queue.subscription("a").lease(Duration::ZERO).open().await), invalid);
+    assert_eq!(described(queue.subscription("a").lease(Duration::from_millis(5)).open().await), invalid);
     let _first = queue.subscription("a").open().await.unwrap();
     assert_eq!(described(queue.subscription("a").open().await), (ErrorKind::InUse, None));
 
