@@ -9,7 +9,7 @@ use bytes::Bytes;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::open::open;
+use super::open::{metadata_of_checkpoint, open};
 use super::ownership::{MARKER, mark_directory};
 use crate::error::QueueError;
 use crate::log::entry::Entry;
@@ -27,7 +27,10 @@ pub(crate) async fn refuse_replaced(lake: &Lake) -> Result<(), QueueError> {
         Err(error) if !error.is_of_a_broken_table() => Err(error),
         // A commit of ours may have put a gap into the new table's log.
         Err(_) => {
-            let first = lake.read_entry(0).await?.and_then(|first| Entry::parse(&first).ok()?.metadata);
+            let first = match lake.read_entry(0).await? {
+                Some(first) => Entry::parse(&first).ok().and_then(|first| first.metadata),
+                None => metadata_of_checkpoint(lake).await?,
+            };
             first.map_or(Ok(()), |table| lake.found_table(&table.id, false, 0))
         }
         Ok(_) => Ok(()),

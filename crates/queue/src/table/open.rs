@@ -7,6 +7,7 @@ use delta_kernel::{DeltaResult, Snapshot, SnapshotRef};
 use tokio::time::Instant;
 
 use super::access::{check_columns, is_created_by_s3mq};
+use super::checkpoint::last_checkpoint;
 use super::create::create_if_absent;
 use super::ownership::{check_writable, refuse_while_deleting};
 use crate::blocking::spawn_blocking;
@@ -88,6 +89,14 @@ async fn latest(lake: &Lake) -> Result<Latest, QueueError> {
     let (protocol, metadata) =
         protocol_and_metadata(&snapshot).map_err(|error| lake.cannot("open", error.to_string()))?;
     Ok((snapshot.version(), protocol, metadata, Some(snapshot)))
+}
+
+/// The `metaData` of the last checkpoint, for a table whose later entries can't be read.
+pub(crate) async fn metadata_of_checkpoint(lake: &Lake) -> Result<Option<Metadata>, QueueError> {
+    let Some(version) = last_checkpoint(lake).await? else { return Ok(None) };
+    let place = lake.clone();
+    let snapshot = spawn_blocking(move || snapshot(&place, Some(version))).await?;
+    Ok(snapshot.ok().and_then(|snapshot| Some(protocol_and_metadata(&snapshot).ok()?.1)))
 }
 
 pub(crate) fn protocol_and_metadata(snapshot: &Snapshot) -> serde_json::Result<(Protocol, Metadata)> {

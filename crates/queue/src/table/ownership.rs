@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 use super::access::{Access, is_created_by_s3mq};
 use super::objects;
-use super::open::open;
+use super::open::{metadata_of_checkpoint, open};
 use crate::error::{Foreign, Obstacle, QueueError};
 use crate::lease::{Lease, LeaseError};
 use crate::log::announcement::table_of_announced;
@@ -257,6 +257,10 @@ pub(super) async fn is_made_by_s3mq(lake: &Lake) -> Result<bool, QueueError> {
         Ok(opened) => return Ok(is_created_by_s3mq(&opened.metadata)),
         Err(error) if error.is_of_a_broken_table() => {}
         Err(error) => return Err(error),
+    }
+    // A stray entry may have put a gap after it.
+    if metadata_of_checkpoint(lake).await?.is_some_and(|metadata| is_created_by_s3mq(&metadata)) {
+        return Ok(true);
     }
     let marker = read_marker(lake).await?;
     Ok(marker["createdBy"].as_str().is_some_and(|creator| creator.starts_with("s3mq/"))

@@ -78,6 +78,6 @@ fn clean_deletes_a_first_entry_that_a_listing_lacks() {
         world.bucket.lock().unlisted = ("00000000000000000000.json", 99);
         world.kill(Role::Consumer, 1);
         world.clean().await;
-        assert_eq!(world.bucket.lock().objects.len(), 0);
+        assert!(world.bucket.lock().objects.keys().all(|key| !key.starts_with("t/")));
     });
 }

@@ -124,3 +124,25 @@ fn a_transaction_that_strays_into_the_next_table_is_set_back() {
     })
     .unwrap();
 }
+
+#[test]
+fn a_commit_that_strays_into_a_cleaned_log_leaves_no_gap() {
+    simulate(0, async |world| {
+        world.produce_batches(Frozen::No, 40, SECOND / 10).await;
+        sleep(3 * SECOND).await;
+        world.freeze(Role::Producer, Frozen::BeforeACommit, 1);
+        sleep(SECOND).await;
+        world.clean().await;
+        world.fill().await;
+        for _ in 0..2 {
+            world.round(false).await;
+            advance(8 * RETENTION).await;
+        }
+        world.thaw().await;
+        sleep(SECOND).await;
+        let versions = world.versions();
+        assert!(versions[0] > 0 && versions.len() > 15, "{versions:?}");
+        assert!(versions.is_sorted_by(|a, b| a + 1 == *b), "{versions:?}");
+    })
+    .unwrap();
+}
