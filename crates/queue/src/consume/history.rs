@@ -93,9 +93,10 @@ impl History {
 /// When the log's first version was committed, in Unix milliseconds, and the files that it adds.
 async fn first_commit(lake: &Lake, oldest: u64) -> Result<Option<(i64, Vec<Add>)>, QueueError> {
     let Some(read) = Entries::new(lake, [oldest]).next().await? else { return Ok(None) };
-    // Its writer's clock may be fast.
-    let stored_ms = read.written_ms + 999;
-    let of_entry = |entry: Entry| (entry.committed_ms.map_or(stored_ms, |ms| ms.min(stored_ms)), entry.adds);
+    // The later of the two, since a file that only seems old costs time, and one that is missed its rows.
+    let of_entry = |entry: Entry| {
+        (entry.committed_ms.map_or(read.written_ms + 999, |ms| ms.max(read.written_ms)), entry.adds)
+    };
     Ok(read.parse().ok().flatten().map(of_entry))
 }
 
