@@ -38,7 +38,7 @@ impl Bench {
     }
 
     pub(super) fn drain_seconds(mut self, seconds: u32) -> Self {
-        self.info.deadlines.drain_timeout_seconds = Seconds::whole(seconds.into());
+        self.info.deadlines.drain_timeout_seconds = Seconds::whole(seconds);
         self
     }
 
