@@ -260,7 +260,9 @@ mod tests {
             assert!(help.lines().count() <= 45, "{help}");
             assert!(help.trim_end().ends_with(page.examples.last().unwrap()), "{help}");
             for (name, summary) in page.options.iter().copied().flatten() {
-                let is_shown = |line: &str| line.contains(&format!("--{name} ")) && line.contains(summary);
+                let is_shown = |line: &str| {
+                    line.replace('[', " ").contains(&format!("--{name} ")) && line.contains(summary)
+                };
                 assert!(help.lines().any(is_shown), "--{name} in {help}");
             }
         }

@@ -57,9 +57,9 @@ fn a_bench_on_preloaded_tables_measures_nothing_of_the_preload() {
         let marked = marks.iter().filter(|mark| mark["outcome"] != "skipped").count();
         finished.check(begun == marked as u64, format_args!("{begun} on the timeline, {marked} marks"));
         for role in ["producer_rss_bytes", "consumer_rss_bytes"] {
-            // The first message may come after the first interval.
-            let held = timeline[timeline.len() / 2][role].parse::<u64>();
-            finished.check(held.is_ok_and(|bytes| bytes > 1 << 20), format_args!("{role}"));
+            // A role reports nothing of intervals in which it didn't run.
+            let held = timeline.iter().filter_map(|row| row[role].parse::<u64>().ok()).min();
+            finished.check(held.is_some_and(|bytes| bytes > 1 << 20), format_args!("{role}"));
         }
     }
     for row in rows(&finished, "summary.csv") {

@@ -53,7 +53,8 @@ async fn a_long_backlog_is_counted_exactly_without_reading_its_entries() {
 
     // Another writer's rows are in no producer's count.
     let file =
-        store.store.objects().get(&data_files(&store, &lake).await[0]).await.unwrap().bytes().await.unwrap();
+        data_files(&store, &lake).await.into_iter().find(|key| key.as_ref().contains("/part-")).unwrap();
+    let file = store.store.objects().get(&file).await.unwrap().bytes().await.unwrap();
     let rows = parquet::file::metadata::ParquetMetaDataReader::new().parse_and_finish(&file).unwrap();
     let rows = rows.file_metadata().num_rows() as u64;
     put_bytes(&store, &Path::from(format!("{}/other.parquet", prefix(&lake))), file).await;
