@@ -19,6 +19,8 @@ pub(super) struct Ledger {
     pub dead_letters: BTreeSet<u64>,
     /// Messages that retention took while no subscription kept them.
     pub expired: BTreeSet<u64>,
+    /// Messages that have left the table. The log may still have them, but a snapshot doesn't.
+    removed: BTreeSet<u64>,
     /// Whether the subscription is known to have existed since before the current round of retention.
     pub is_kept: bool,
     pub problems: Vec<String>,
@@ -109,6 +111,7 @@ impl Ledger {
                 self.live.insert(key.clone(), is_new);
                 self.added.insert(key, version);
             } else if let Some((key, expires)) = file("remove") {
+                self.removed.extend(messages(&key).filter(|_| expires).unwrap_or_default());
                 // A compacted file is younger than its messages.
                 let is_compacted = self.live.remove(&key) == Some(false);
                 if let Some(file) = objects.get(&key).filter(|_| expires && !is_compacted) {
@@ -135,6 +138,11 @@ impl Ledger {
         self.require(age_ms + 2_000 >= RETENTION.as_millis() as i64, || {
             format!("{key} expires after {age_ms} ms")
         });
+    }
+
+    /// A new subscription has begun with a snapshot, since the table has rows that are older than its log.
+    pub(super) fn began_with_a_snapshot(&mut self) {
+        self.expired.extend(&self.removed);
     }
 
     pub(super) fn acknowledge(&mut self, number: u64) {

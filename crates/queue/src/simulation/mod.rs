@@ -167,6 +167,9 @@ impl World {
                     }
                     Delivery::Lost(_) | Delivery::End(_) => continue,
                 };
+                if one.positions().any(Position::is_in_snapshot) {
+                    bucket.lock().ledger.began_with_a_snapshot();
+                }
                 let numbers = ledger::messages_in(one.iter().next().unwrap());
                 if numbers.iter().any(|number| number % 6 == 0) {
                     subscription.nack(one);
