@@ -18,7 +18,8 @@ on_every_store!(
 
 async fn a_reader_held_up_by_its_permits_is_told_what_is_gone(store: &TestStore) {
     let lake = lake(store, "slow-permits");
-    for _ in 0..10 {
+    // Too few versions for reading ahead, which would have the entries before they are cleaned.
+    for _ in 0..2 {
         send(&lake, 0, 1).await;
     }
     let narrow = ConsumerOptions { max_inflight_messages: 10, ..options() };
@@ -32,6 +33,9 @@ async fn a_reader_held_up_by_its_permits_is_told_what_is_gone(store: &TestStore)
         }
     };
     tokio::time::timeout(DEADLINE, read_ahead).await.expect("it read versions 0 to 3");
+    for _ in 2..10 {
+        send(&lake, 0, 1).await;
+    }
     make_checkpoint(&lake, 15, Default::default()).await.1.unwrap();
     clean(store, &lake, 0..15).await;
     drop(held);
