@@ -98,6 +98,7 @@ pub(crate) fn nothing_measured() -> StepReport {
         rss_growth: RssGrowth { producer: None, consumer: None },
         pause_effect: None,
         lost_leases: Vec::new(),
+        kafka_limits: Default::default(),
         producer,
         consumer,
         producers: Vec::new(),

@@ -22,6 +22,7 @@ use crate::model::config::ConsumerFiles;
 use crate::model::cost::Cost;
 use crate::model::events::{CheckpointOutcome, Event, MaintenanceRound, Mark};
 use crate::model::fleet::FleetReport;
+use crate::model::kafka::KafkaLimits;
 use crate::model::result::{RssGrowth, StepReport};
 use crate::model::role::{Kind, Paths, Role, ready_timeout};
 use crate::model::units::Rate;
@@ -166,6 +167,7 @@ impl Step<'_> {
             timeline,
             marks: Vec::new(),
             retention: Vec::new(),
+            kafka_limits: KafkaLimits::default(),
             longest_pause: Duration::ZERO,
         };
         let watched = match self.start_all(&consumers, &mut heard.roles) {
@@ -337,7 +339,7 @@ impl Step<'_> {
         anchor: &Anchor,
         fleet: Option<FleetReport>,
     ) -> Option<(StepReport, WholeTimeline)> {
-        let Heard { roles, timeline, marks, retention, longest_pause } = heard;
+        let Heard { roles, timeline, marks, retention, kafka_limits, longest_pause } = heard;
         let (rate, info) = (self.rate, &self.config.info);
         let run = &info.run;
         let lost_leases = roles.lost_leases();
@@ -373,7 +375,8 @@ impl Step<'_> {
             rate,
             transport: info.transport(),
             fleet,
-            verdict,
+            verdict: kafka_limits.mark(verdict),
+            kafka_limits,
             cost: Cost::default(),
             round_trips_us: self.config.round_trips_us,
             unsent: producer.planned.saturating_sub(producer.committed),
@@ -401,6 +404,7 @@ struct Heard {
     timeline: Timeline,
     marks: Vec<Mark>,
     retention: Vec<MaintenanceRound>,
+    kafka_limits: KafkaLimits,
     /// The longest that the bench itself stood still.
     longest_pause: Duration,
 }
@@ -430,6 +434,7 @@ impl Heard {
                 process.interval = Some(interval.index);
                 self.timeline.received(usize::from(process.number - 1), interval);
             }
+            Event::Limited(limits) => self.kafka_limits = self.kafka_limits.and(limits),
             Event::Mark(mark) => self.marks.push(mark),
             Event::Maintained(round) => self.retention.push(round),
             Event::Ready | Event::Preloaded { .. } | Event::Checkpointed { .. } | Event::Subscription(_) => {}

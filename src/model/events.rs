@@ -10,6 +10,7 @@ use tokio::time::Interval;
 pub use crate::measure::LatencySummary;
 use crate::measure::{ChosenPercentile, Integrity, Latencies, Sample, StageSummary};
 use crate::model::cost::Load;
+use crate::model::kafka::KafkaLimits;
 use crate::model::lease::LeaseLoss;
 use crate::system::machine::ResourceUsage;
 pub use s3mq_queue::CheckpointOutcome;
@@ -57,6 +58,8 @@ pub(crate) enum Event {
     Maintained(MaintenanceRound),
     /// The state of a consumer's subscription, about once a second.
     Subscription(Box<SubscriptionSummary>),
+    /// Kafka's client or a quota has slowed the role down. Its final report follows.
+    Limited(KafkaLimits),
     /// A producer has finished.
     Produced(Box<Produced>),
     /// A consumer has finished.
@@ -84,6 +87,11 @@ impl Event {
     /// The progress of a role whose requests were `unanswered` for so long.
     pub(crate) fn progress(messages: u64, unanswered: Duration) -> Self {
         Self::Progress { messages, unanswered_seconds: unanswered.as_secs_f64() }
+    }
+
+    /// The report of a role's `limits`, if it met any.
+    pub(crate) fn limited(limits: KafkaLimits) -> Option<Self> {
+        (!limits.is_empty()).then_some(Self::Limited(limits))
     }
 }
 

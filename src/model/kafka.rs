@@ -8,6 +8,8 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::model::result::Verdict;
+
 /// Which cluster is used, and how.
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Kafka")]
@@ -92,4 +94,56 @@ pub struct KafkaInfo {
     pub durability: String,
     /// Whether an acknowledged message is known to survive a power failure of one broker.
     pub is_durable: bool,
+}
+
+/// What slowed a role down, other than the speed of Kafka.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct KafkaLimits {
+    /// How long the client kept messages beyond `linger.ms`, in milliseconds: the usual p99 of its slowest connection. 0 if
+    /// that is little beside the round trip.
+    pub(crate) held_back_ms: u64,
+    /// The longest pause that a quota of the cluster imposed, in milliseconds.
+    pub(crate) throttled_ms: u64,
+}
+
+impl KafkaLimits {
+    pub(crate) fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// The limits of two clients together.
+    pub(crate) fn and(self, other: Self) -> Self {
+        Self {
+            held_back_ms: self.held_back_ms.max(other.held_back_ms),
+            throttled_ms: self.throttled_ms.max(other.throttled_ms),
+        }
+    }
+
+    /// The client's limit, in words. Under a quota, any client has to keep messages.
+    pub(crate) fn of_client(&self) -> Option<String> {
+        (self.held_back_ms > 0 && self.throttled_ms == 0).then(|| {
+            format!(
+                "s3mq's client, librdkafka, held messages back for {} ms; measure with --kafka-config \
+                 enable.idempotence=false too",
+                self.held_back_ms
+            )
+        })
+    }
+
+    /// The quota, in words.
+    pub(crate) fn quota(&self) -> Option<String> {
+        (self.throttled_ms > 0).then(|| {
+            format!(
+                "a quota throttled s3mq for up to {} ms at a time; raise it to measure the cluster",
+                self.throttled_ms
+            )
+        })
+    }
+
+    /// Marks a verdict as harness-bound if the client was a limit.
+    pub(crate) fn mark(&self, mut verdict: Verdict) -> Verdict {
+        verdict.harness_bound |= self.of_client().is_some();
+        verdict.reasons.extend(self.of_client());
+        verdict
+    }
 }

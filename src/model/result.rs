@@ -15,7 +15,7 @@ use crate::model::config::{CommitInterval, DeadlineArgs, MessageArgs, PollArgs, 
 use crate::model::cost::{Cost, Prices};
 use crate::model::events::{Consumed, ConsumerSummary, MaintenanceRound, Mark, Produced, ProducerSummary};
 use crate::model::fleet::FleetReport;
-use crate::model::kafka::KafkaInfo;
+use crate::model::kafka::{KafkaInfo, KafkaLimits};
 use crate::model::lease::LostLease;
 use crate::model::store::{StoreKind, StoreTraits};
 use crate::model::units::{Rate, Seconds};
@@ -290,6 +290,9 @@ pub(crate) struct StepReport {
     /// The consumers of a subscription that lost their lease and ended early. The others went on.
     #[serde(default)]
     pub(crate) lost_leases: Vec<LostLease>,
+    /// How Kafka's client or a quota slowed the roles down, if they did.
+    #[serde(default, skip_serializing_if = "KafkaLimits::is_empty")]
+    pub(crate) kafka_limits: KafkaLimits,
     /// The summary of all producers together.
     pub(crate) producer: ProducerSummary,
     /// The summary of all consumers together.

@@ -297,15 +297,17 @@ fn stalls(step: &StepReport) -> Option<String> {
         _ => String::new(),
     };
     let caught_up = match step.consumer.recovery_seconds {
-        Some(seconds) => format!("caught up {seconds:.1} s after its answer"),
-        None => "nothing was due after its answer".to_owned(),
+        Some(seconds) => format!("; caught up {seconds:.1} s after its answer"),
+        // Only a consumer that noticed the stall and got everything can tell.
+        None if consumer.count == 0 || !step.consumer.ended.has_all() => String::new(),
+        None => "; nothing was due after its answer".to_owned(),
     };
     let times = match count {
         0 => return None,
         1 => format!("for {longest:.1} s"),
         _ => format!("{} times, for {total:.1} s together and {longest:.1} s at the longest", grouped(count)),
     };
-    Some(format!("the store did not answer {times}{bench}; {caught_up}"))
+    Some(format!("the store did not answer {times}{bench}{caught_up}"))
 }
 
 /// How a consumer caught up after its pause, and how that affected the others.
@@ -379,7 +381,7 @@ pub(super) fn notes(step: &StepReport) -> Vec<String> {
     count(consumer.unreadable, "messages had no readable stamp");
     count(consumer.negative_latencies, "messages seem to have come before they were due (clock)");
     notes.extend(consumer.subscription.as_ref().and_then(SubscriptionSummary::diagnosis));
-    notes.extend(throttling(step));
+    notes.extend(throttling(step).or(step.kafka_limits.quota()));
     notes.extend(stalls(step));
     let p50_us = |stage| consumer.stages.iter().find(|row| row.stage == stage).map(|row| row.p50_us);
     let fetched_and_stored =

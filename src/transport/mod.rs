@@ -18,6 +18,7 @@ use crate::exit::Failure;
 use crate::model::config::{ConsumerArgs, ProducerArgs, RunArgs};
 use crate::model::cost::Load;
 use crate::model::events::{Event, Requests, StoreClock, StoreStalls};
+use crate::model::kafka::KafkaLimits;
 use crate::model::result::FaultCount;
 use crate::model::units::Rate;
 use s3mq_clock::Anchor;
@@ -109,6 +110,11 @@ pub(crate) trait Health: Send + Sync {
     /// When the stalls ended that weren't returned before, in nanoseconds of the monotonic clock.
     fn ended_stalls(&self) -> Vec<u64> {
         Vec::new()
+    }
+
+    /// What has slowed it down so far, other than the speed of its server.
+    fn limits(&self) -> KafkaLimits {
+        KafkaLimits::default()
     }
 }
 

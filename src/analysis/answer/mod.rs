@@ -139,7 +139,13 @@ impl Answer {
         let reason =
             reason.filter(|_| step.verdict.harness_bound && step.verdict.outcome == Outcome::Sustained);
         let durability = question.kafka.as_ref().map(|kafka| format!("Durability: {}.", kafka.durability));
-        let machine = reason.map(|reason| format!("This machine may have added to the latency: {reason}."));
+        let machine = match step.kafka_limits.quota().or(step.kafka_limits.of_client()) {
+            // Otherwise the reason for the failure has it.
+            Some(limit) => {
+                question.is_met(step).then(|| format!("Not all of the latency is the cluster's: {limit}."))
+            }
+            None => reason.map(|reason| format!("This machine may have added to the latency: {reason}.")),
+        };
         let broker =
             question.broker_usd.filter(|&usd| question.is_met(step) && usd < step.cost.usd_per_month());
         let broker = broker.map(|_| format!("At this rate, the broker is cheaper than {}.", question.prices));

@@ -51,14 +51,19 @@ pub(super) fn verdict(step: &StepReport, question: &Question) -> String {
 
 /// Why a rate fails, and whether this machine or throttling by the store may be the cause.
 pub(super) fn why(step: &StepReport, question: &Question) -> String {
+    let limit = step.kafka_limits.quota().or(step.kafka_limits.of_client());
     let reason = match step.verdict.outcome {
-        Outcome::Sustained => return unmet(&question.objective, step).unwrap_or_default(),
+        Outcome::Sustained if limit.is_none() => return unmet(&question.objective, step).unwrap_or_default(),
+        Outcome::Sustained => unmet(&question.objective, step).unwrap_or_default(),
         Outcome::Collapsed => {
             let missing = step.to_receive().saturating_sub(step.consumer.received);
             format!("{} messages had not come when the drain deadline passed", grouped(missing))
         }
         _ => step.verdict.reasons.first().cloned().unwrap_or_else(|| "no reason is known".to_owned()),
     };
+    if let Some(limit) = limit {
+        return format!("{reason}; the cluster may not be the limit: {limit}");
+    }
     let requests = [&step.producer.requests, &step.consumer.requests];
     match requests.iter().flat_map(|requests| &requests.rows).map(|row| row.throttled).sum() {
         _ if step.verdict.harness_bound => format!("{reason}; this machine may be the limit, not the store"),

@@ -194,6 +194,7 @@ async fn close<Batch: Delivery, Error: From<io::Error> + Send>(
     if !ended.has_all() {
         receiver.deleted_unread().await.into_iter().for_each(|lost| tally.lose(lost));
     }
+    Event::limited(receiver.health().limits()).into_iter().for_each(|event| sink.report(event));
     let closed = receiver.close(ended).await?;
     closed.ends.iter().for_each(|end| tally.end(end));
     tally.last_row(sink)?;

@@ -151,6 +151,7 @@ pub(crate) async fn produce<S: Sender>(
     while let Ok(interval) = ended.try_recv() {
         commits.end_interval(sender.acknowledged(), interval);
     }
+    Event::limited(sender.health().limits()).into_iter().for_each(&mut commits.report);
     let store_server = sender.health().server();
     let Sent { by, appended, acknowledged, cold_open, checkpoints, checkpoint_requests, traffic } =
         sender.finish().await?;
