@@ -53,8 +53,9 @@ pub use data::parquet_file::{DataCompression, DataEncoding};
 #[doc(no_inline)]
 pub use low_level::*;
 pub use queue::{
-    Confirmation, ConsumerBuilder, Error, ErrorKind, Message, ProducerBuilder, Queue, QueueBuilder,
-    QueueConsumer, QueueProducer, QueueSubscription, Statistics, SubscriptionBuilder,
+    Confirmation, ConsumerBuilder, Error, ErrorKind, Message, MessageBatch, ProducerBuilder, Queue,
+    QueueBuilder, QueueConsumer, QueueProducer, QueueSubscription, Receipt, Statistics, SubscriptionBuilder,
+    SubscriptionControl,
 };
 pub use storage::remedy::Remedy;
 pub use subscription::SubscriptionType;

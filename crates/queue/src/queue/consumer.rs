@@ -1,8 +1,9 @@
 //! The consumer without a subscription.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Error, ErrorKind, Message, Queue, check_duration, resolve};
+use super::{Error, ErrorKind, Message, MessageBatch, Queue, check_duration, resolve};
 use crate::consume::consumer::{Consumer, ConsumerOptions};
 use crate::consume::discovery::Poll;
 use crate::consume::received::{Received, ReceivedBatch};
@@ -77,18 +78,14 @@ impl ConsumerBuilder {
 pub struct QueueConsumer {
     consumer: Consumer,
     /// A batch, and the index of its next message.
-    rest: Option<(ReceivedBatch, usize)>,
+    rest: Option<(Arc<ReceivedBatch>, usize)>,
     failure: Option<Error>,
 }
 
 impl QueueConsumer {
     /// Waits for the next message.
     pub async fn receive(&mut self) -> Result<Message, Error> {
-        loop {
-            if let Some(message) = self.receive_batch(1).await?.pop() {
-                return Ok(message);
-            }
-        }
+        self.receive_batch(1).await.map(MessageBatch::into_only)
     }
 
     /// Like [`receive`](Self::receive), but returns `None` if no message came in this time.
@@ -97,19 +94,19 @@ impl QueueConsumer {
     }
 
     /// Waits for the next message, and returns it with those that follow in its data file, `max` at most.
-    pub async fn receive_batch(&mut self, max: usize) -> Result<Vec<Message>, Error> {
+    pub async fn receive_batch(&mut self, max: usize) -> Result<MessageBatch, Error> {
         loop {
             if let Some(failure) = &self.failure {
                 return Err(failure.clone());
             }
             if let Some((batch, next)) = self.rest.take().filter(|(batch, next)| *next < batch.len()) {
                 let end = batch.len().min(next.saturating_add(max.max(1)));
-                let messages = Message::of_part(&batch.part(next..end)).collect();
+                let messages = MessageBatch::read(batch.clone(), next..end);
                 self.rest = Some((batch, end));
                 return Ok(messages);
             }
             match self.consumer.next().await {
-                Ok(Received::Batch(batch)) => self.rest = Some((batch, 0)),
+                Ok(Received::Batch(batch)) => self.rest = Some((Arc::new(batch), 0)),
                 Ok(Received::Lost(file)) => return Err(Error::new(ErrorKind::Lost, file.to_string())),
                 Ok(Received::End(_)) => {}
                 Err(error) => self.failure = Some(Error::of_queue(error)),

@@ -23,7 +23,7 @@ pub enum ErrorKind {
     Unavailable,
     /// The table isn't one that can be used in this way.
     Unsupported,
-    /// There is no such subscription.
+    /// There is no such subscription or table.
     NotFound,
     /// Another consumer has the subscription.
     InUse,

@@ -1,12 +1,14 @@
-//! A received message.
+//! Received messages, alone or in a batch, and their acknowledgement.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::SystemTime;
+use std::{fmt, vec};
 
 use parking_lot::Mutex;
 
 use crate::consume::position::Position;
-use crate::consume::received::BatchPart;
+use crate::consume::received::{BatchPart, ReceivedBatch};
 use crate::subscription::{Messages, SubscriptionHandle};
 
 /// A message. It owns its bytes, so keeping it holds up nothing once it is acknowledged.
@@ -21,47 +23,10 @@ pub struct Message {
     commit_time: Option<SystemTime>,
     redeliveries: u32,
     generation: u64,
-    /// `None` once it is acknowledged or refused, and without a subscription.
-    unsettled: Mutex<Option<Unsettled>>,
-}
-
-struct Unsettled(Arc<SubscriptionHandle>, Messages);
-
-/// Leaves out the subscription and the whole batch.
-impl std::fmt::Debug for Unsettled {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Unsettled")
-    }
+    receipt: Receipt,
 }
 
 impl Message {
-    /// The messages of a part of a batch.
-    pub(super) fn of_part<'a>(part: &BatchPart<'a>) -> impl Iterator<Item = Self> + use<'a> {
-        let (batch, commit_time) = (part.batch, part.batch.commit_time());
-        let messages = part.messages().zip(part.keys()).zip(part.messages.clone());
-        messages.map(move |((data, key), index)| Self {
-            data: data.to_vec(),
-            key: key.map(str::to_owned),
-            position: batch.position_of(index),
-            commit_time,
-            redeliveries: 0,
-            generation: 0,
-            unsettled: Mutex::new(None),
-        })
-    }
-
-    /// The messages of a subscription's delivery.
-    pub(super) fn of_delivery(delivery: &Messages, subscription: &Arc<SubscriptionHandle>) -> Vec<Self> {
-        let (redeliveries, generation) = (delivery.redeliveries, delivery.generation);
-        let settleable = |(index, mut message): (usize, Self)| {
-            let alone = delivery.clone().split_at(index).1.split_at(1).0;
-            message.unsettled = Mutex::new(Some(Unsettled(subscription.clone(), alone)));
-            (message.redeliveries, message.generation) = (redeliveries, generation);
-            message
-        };
-        Self::of_part(&delivery.part()).enumerate().map(settleable).collect()
-    }
-
     /// Its content.
     pub fn data(&self) -> &[u8] {
         &self.data
@@ -96,21 +61,201 @@ impl Message {
     /// Acknowledges it. That is durable after the subscription's next `ack_interval`, `flush` or `close`; after a crash
     /// before that, it is delivered again. Only the first `ack` or `nack` counts, and none without a subscription.
     pub fn ack(&self) {
-        if let Some(Unsettled(subscription, alone)) = self.unsettled.lock().take() {
-            subscription.ack(&alone);
-        }
+        self.receipt.ack();
     }
 
     /// Refuses it: it is delivered again after the subscription's `nack_delay`, or to the next consumer.
     pub fn nack(&self) {
-        if let Some(Unsettled(subscription, alone)) = self.unsettled.lock().take() {
-            subscription.nack(alone);
+        self.receipt.nack();
+    }
+
+    /// Its receipt, which says whether it is still to be acknowledged.
+    pub fn receipt(&self) -> &Receipt {
+        &self.receipt
+    }
+}
+
+/// One or more messages of a data file, in order and without a copy. They are acknowledged together, or one by one after
+/// [`into_iter`](IntoIterator::into_iter). Dropping the batch before that refuses them.
+///
+/// The whole file counts towards `max_inflight_bytes` while the batch lives, so don't collect batches.
+pub struct MessageBatch {
+    source: Source,
+    receipt: Receipt,
+}
+
+enum Source {
+    Read(Arc<ReceivedBatch>, Range<usize>),
+    Delivered(Messages),
+}
+
+impl MessageBatch {
+    /// These messages of a batch, for a consumer without a subscription.
+    pub(super) fn read(batch: Arc<ReceivedBatch>, messages: Range<usize>) -> Self {
+        Self { source: Source::Read(batch, messages), receipt: Receipt(Mutex::new(None)) }
+    }
+
+    pub(super) fn delivered(messages: Messages, subscription: &Arc<SubscriptionHandle>) -> Self {
+        let receipt = Receipt::of(subscription, messages.clone());
+        Self { source: Source::Delivered(messages), receipt }
+    }
+
+    fn part(&self) -> BatchPart<'_> {
+        match &self.source {
+            Source::Read(batch, messages) => batch.part(messages.clone()),
+            Source::Delivered(messages) => messages.part(),
+        }
+    }
+
+    /// How many messages there are.
+    #[expect(clippy::len_without_is_empty, reason = "it never is")]
+    pub fn len(&self) -> usize {
+        self.part().messages.len()
+    }
+
+    /// The content of each message.
+    pub fn data(&self) -> impl Iterator<Item = &[u8]> {
+        self.part().messages()
+    }
+
+    /// The key of each message.
+    pub fn keys(&self) -> impl Iterator<Item = Option<&str>> {
+        self.part().keys()
+    }
+
+    /// The place of the first message in the table.
+    pub fn position(&self) -> Position {
+        let part = self.part();
+        part.batch.position_of(part.messages.start)
+    }
+
+    /// See [`Message::commit_time`].
+    pub fn commit_time(&self) -> Option<SystemTime> {
+        self.part().batch.commit_time()
+    }
+
+    /// See [`Message::redeliveries`].
+    pub fn redeliveries(&self) -> u32 {
+        self.delivery().map_or(0, |messages| messages.redeliveries)
+    }
+
+    /// See [`Message::generation`].
+    pub fn generation(&self) -> u64 {
+        self.delivery().map_or(0, |messages| messages.generation)
+    }
+
+    /// Acknowledges all of them; see [`Message::ack`].
+    pub fn ack(&self) {
+        self.receipt.ack();
+    }
+
+    /// Refuses all of them; see [`Message::nack`].
+    pub fn nack(&self) {
+        self.receipt.nack();
+    }
+
+    /// Keeps only the means to acknowledge them.
+    pub fn into_receipt(self) -> Receipt {
+        self.receipt
+    }
+
+    /// The message of a batch that has only one.
+    pub(super) fn into_only(self) -> Message {
+        let mut message = self.copy(self.part().messages.start);
+        message.receipt = self.receipt;
+        message
+    }
+
+    fn delivery(&self) -> Option<&Messages> {
+        match &self.source {
+            Source::Read(..) => None,
+            Source::Delivered(messages) => Some(messages),
+        }
+    }
+
+    /// The message with this index in the data file's batch, without a receipt.
+    fn copy(&self, index: usize) -> Message {
+        let part = self.part().batch.part(index..index + 1);
+        Message {
+            data: part.messages().next().unwrap_or_default().to_vec(),
+            key: part.keys().next().flatten().map(str::to_owned),
+            position: part.batch.position_of(index),
+            commit_time: part.batch.commit_time(),
+            redeliveries: self.redeliveries(),
+            generation: self.generation(),
+            receipt: Receipt(Mutex::new(None)),
         }
     }
 }
 
-impl Drop for Message {
+impl IntoIterator for MessageBatch {
+    type Item = Message;
+    type IntoIter = vec::IntoIter<Message>;
+
+    /// Copies the messages, each with a receipt of its own.
+    fn into_iter(self) -> Self::IntoIter {
+        let mut messages: Vec<_> = self.part().messages.map(|index| self.copy(index)).collect();
+        if let Some((subscription, all)) = self.receipt.take() {
+            for (index, message) in messages.iter_mut().enumerate() {
+                message.receipt = Receipt::of(&subscription, all.clone().split_at(index).1.split_at(1).0);
+            }
+        }
+        messages.into_iter()
+    }
+}
+
+/// Leaves out the contents.
+impl fmt::Debug for MessageBatch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("MessageBatch")
+            .field("position", &self.position())
+            .field("len", &self.len())
+            .finish_non_exhaustive()
+    }
+}
+
+/// The means to acknowledge or refuse messages, once. Dropping it refuses them.
+pub struct Receipt(Mutex<Option<(Arc<SubscriptionHandle>, Messages)>>);
+
+impl Receipt {
+    fn of(subscription: &Arc<SubscriptionHandle>, messages: Messages) -> Self {
+        Self(Mutex::new(Some((subscription.clone(), messages))))
+    }
+
+    fn take(&self) -> Option<(Arc<SubscriptionHandle>, Messages)> {
+        self.0.lock().take()
+    }
+
+    /// Whether its messages are a subscription's, and neither acknowledged nor refused.
+    pub fn is_open(&self) -> bool {
+        self.0.lock().is_some()
+    }
+
+    /// See [`Message::ack`].
+    pub fn ack(&self) {
+        if let Some((subscription, messages)) = self.take() {
+            subscription.ack(&messages);
+        }
+    }
+
+    /// See [`Message::nack`].
+    pub fn nack(&self) {
+        if let Some((subscription, messages)) = self.take() {
+            subscription.nack(messages);
+        }
+    }
+}
+
+impl Drop for Receipt {
     fn drop(&mut self) {
-        self.nack();
+        if let Some((subscription, messages)) = self.0.get_mut().take() {
+            subscription.nack(messages);
+        }
+    }
+}
+
+impl fmt::Debug for Receipt {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Receipt").field("is_open", &self.is_open()).finish()
     }
 }

@@ -17,18 +17,22 @@ use tokio::sync::OnceCell;
 
 pub use self::consumer::{ConsumerBuilder, QueueConsumer};
 pub use self::error::{Error, ErrorKind};
-pub use self::message::Message;
+pub use self::message::{Message, MessageBatch, Receipt};
 pub use self::options::QueueBuilder;
 pub use self::producer::{Confirmation, QueueProducer};
 pub use self::producer_builder::ProducerBuilder;
-pub use self::subscription::{QueueSubscription, Statistics, SubscriptionBuilder};
+pub use self::subscription::{QueueSubscription, Statistics, SubscriptionBuilder, SubscriptionControl};
 use crate::consume::consumer::Start;
 use crate::consume::position::Position;
 use crate::consume::start_at::StartAt;
+use crate::error::QueueError;
+use crate::log::entries::latest_version;
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
-use crate::storage::{Needs, preflight_for};
-use crate::subscription::{delete_subscription, list_subscriptions, seek_subscription, subscription_stats};
+use crate::storage::{Needs, Requests, preflight_for};
+use crate::subscription::{
+    SubscriptionError, delete_subscription, list_subscriptions, seek_subscription, subscription_stats,
+};
 
 /// A queue: the place of one table. Cheap to clone; clones share their connections. It needs a tokio runtime.
 #[derive(Clone, Debug)]
@@ -96,10 +100,10 @@ impl Queue {
 
     /// The names of its subscriptions.
     pub async fn subscriptions(&self) -> Result<Vec<String>, Error> {
-        let names = list_subscriptions(&self.lake)
-            .await
-            .map_err(|error| Error::of_subscription(error, &self.lake))?;
-        Ok(names.iter().map(ToString::to_string).collect())
+        match list_subscriptions(&self.lake).await {
+            Ok(names) => Ok(names.iter().map(ToString::to_string).collect()),
+            Err(error) => Err(self.explain(error, StartAt::Earliest).await),
+        }
     }
 
     /// The state of a subscription, as its consumers last saved it. Each call reads everything anew; for repeated calls
@@ -114,9 +118,10 @@ impl Queue {
     pub async fn seek(&self, subscription: &str, to: StartAt) -> Result<Position, Error> {
         let (name, lake) = (name_of(subscription)?, self.lake.bound());
         let start = resolve(to, &lake).await?;
-        seek_subscription(&lake, &name, start)
-            .await
-            .map_err(|error| Error::of_subscription(error, &self.lake))
+        match seek_subscription(&lake, &name, start).await {
+            Ok(position) => Ok(position),
+            Err(error) => Err(self.explain(error, to).await),
+        }
     }
 
     /// Deletes a subscription that has no consumer.
@@ -124,6 +129,32 @@ impl Queue {
         delete_subscription(&self.lake, &name_of(subscription)?)
             .await
             .map_err(|error| Error::of_subscription(error, &self.lake))
+    }
+
+    /// The requests that were sent to the store so far, with retries, by this queue and all that it opened. Those of
+    /// checkpoints are left out.
+    pub fn requests(&self) -> Requests {
+        self.lake.store().requests()
+    }
+
+    /// Converts the error of a call that was given `start`. The low level has one released variant for a broken table, a
+    /// missing one and a version outside the log, so the log is asked which it is.
+    async fn explain(&self, error: SubscriptionError, start: StartAt) -> Error {
+        let kind = async {
+            let oldest = self.lake.oldest_version().await.ok()?;
+            let StartAt::Version(version) = start else {
+                return oldest.is_none().then_some(ErrorKind::NotFound);
+            };
+            let Some(oldest) = oldest else { return Some(ErrorKind::Invalid) };
+            let next = latest_version(&self.lake, oldest).await.ok()? + 1;
+            (!(oldest..=next).contains(&version)).then_some(ErrorKind::Invalid)
+        };
+        if matches!(error, SubscriptionError::Queue(QueueError::Table { .. }))
+            && let Some(kind) = Box::pin(kind).await
+        {
+            return Error::caused_by(kind, error);
+        }
+        Error::of_subscription(error, &self.lake)
     }
 
     /// Runs the preflight before the first write: on a store that ignores conditions, writers overwrite each other.

@@ -24,6 +24,17 @@ const AS_VARIABLES: [(&[&str], &[&str]); 8] = [
     (&["checksum_algorithm"], &["AWS_CHECKSUM_ALGORITHM"]),
 ];
 const SESSION_TOKENS: [&str; 2] = ["AWS_S3_SESSION_TOKEN", "MINIO_S3_SESSION_TOKEN"];
+/// The usual names of the other options.
+const OPTIONS: [&str; 8] = [
+    "endpoint_url",
+    "region",
+    "bucket",
+    "virtual_hosted_style_request",
+    "s3_addressing_style",
+    "allow_http",
+    "allow_invalid_certificates",
+    "ca_bundle",
+];
 
 /// How a [`Queue`] reaches its store.
 #[derive(Clone)]
@@ -180,8 +191,7 @@ impl QueueBuilder {
                 "allow_invalid_certificates" | "conditional_put" | "s3_allow_unsafe_rename" => {}
                 name => {
                     let known = AS_VARIABLES.iter().find(|(names, _)| names.contains(&name));
-                    let (_, targets) =
-                        known.ok_or_else(|| invalid("is not one that s3mq has; leave it out"))?;
+                    let (_, targets) = known.ok_or_else(|| invalid(&unknown(name)))?;
                     targets.iter().for_each(|variable| variables.set(variable, value));
                 }
             }
@@ -200,6 +210,15 @@ impl QueueBuilder {
         UploadSettings::of(&variables).map_err(Error::invalid)?;
         Ok((config, variables))
     }
+}
+
+/// What to do about an option that doesn't exist. Leaving a misspelt one out could choose another store.
+fn unknown(name: &str) -> String {
+    if name.contains("timeout") || name.contains("retr") {
+        return "is unknown; set the queue's own request_timeout, retry_timeout or stall_timeout".to_owned();
+    }
+    let names: Vec<_> = OPTIONS.into_iter().chain(AS_VARIABLES.map(|(names, _)| names[0])).collect();
+    format!("is unknown; the options are {}", names.join(", "))
 }
 
 /// The spellings that deltalake takes.
@@ -250,6 +269,18 @@ mod tests {
         let uploads = UploadSettings::of(&variables).unwrap().describe().unwrap();
         assert_eq!(uploads, "AWS_SERVER_SIDE_ENCRYPTION=AES256");
         assert!(!format!("{builder:?} {config:?} {variables:?}").contains("very-secret"));
+    }
+
+    #[test]
+    fn an_unknown_option_is_answered_with_those_that_exist() {
+        let said = |name| {
+            let resolved = builder().option(name, "x").resolve(Some("bucket".to_owned()));
+            resolved.err().map(|error| error.to_string()).unwrap_or_default()
+        };
+        assert!(
+            said("endpiont").contains("endpoint_url") && said("connect_timeout").contains("request_timeout")
+        );
+        assert!(OPTIONS.iter().all(|name| !said(name).contains("is unknown")));
     }
 
     #[test]

@@ -22,6 +22,9 @@ use crate::produce::producer::Producer;
 /// Keys don't count towards the size of a batch, as in a bench. This bounds their memory.
 const MAX_KEY_BYTES: usize = 32 << 20;
 
+/// [`QueueProducer::send_some`] fills a batch in this many parts, so that little of it stays unused.
+const PARTS: usize = 16;
+
 /// For how long senders may keep a runtime of one thread from committing.
 const YIELD_INTERVAL_NS: u64 = 1_000_000;
 
@@ -204,6 +207,21 @@ impl QueueProducer {
         }
         drop(turn);
         Err(self.failed().await)
+    }
+
+    /// Like [`send_all`](Self::send_all) for the first of any number of messages, and returns how many it took: at least
+    /// one, if there is any. Calling it until none is left keeps to the size of a batch, and so bounds the memory.
+    pub async fn send_some<'a, Messages>(&self, messages: Messages) -> Result<(usize, Confirmation), Error>
+    where
+        Messages: Iterator<Item = (Option<&'a str>, &'a [u8])> + Clone,
+    {
+        let mut bytes = 0;
+        let fit = messages.clone().take(Cadence::MAX_BATCH_MESSAGES / PARTS).take_while(|(key, data)| {
+            bytes += data.len() + key.map_or(0, str::len);
+            bytes <= self.0.rules.max_batch_bytes / PARTS
+        });
+        let count = fit.count().max(messages.clone().take(1).count());
+        Ok((count, self.send_all(messages.take(count)).await?))
     }
 
     /// Commits what was sent without waiting for the end of the interval, and returns once it is committed.

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{ConsumerBuilder, Error, ErrorKind, Message, Queue, check_duration, name_of, resolve};
+use super::{
+    ConsumerBuilder, Error, ErrorKind, Message, MessageBatch, Queue, check_duration, name_of, resolve,
+};
 use crate::consume::consumer::ConsumerOptions;
 use crate::consume::position::Position;
 use crate::consume::start_at::StartAt;
@@ -118,9 +120,13 @@ impl SubscriptionBuilder {
             }
             opened => opened,
         };
-        let subscription = opened.map_err(|error| Error::of_subscription(error, &lake))?;
-        let monitor = SubscriptionMonitor::new(&lake, name);
-        Ok(QueueSubscription { handle: subscription.handle(), subscription, monitor, lake, failure: None })
+        let subscription = match opened {
+            Ok(subscription) => subscription,
+            Err(error) => return Err(self.reading.queue.explain(error, self.reading.start).await),
+        };
+        let monitor = Arc::new(SubscriptionMonitor::new(&lake, name).into());
+        let control = SubscriptionControl { handle: subscription.handle(), monitor, lake };
+        Ok(QueueSubscription { subscription, control, failure: None })
     }
 }
 
@@ -134,20 +140,14 @@ impl SubscriptionBuilder {
 #[derive(Debug)]
 pub struct QueueSubscription {
     subscription: Subscription,
-    handle: Arc<SubscriptionHandle>,
-    monitor: SubscriptionMonitor,
-    lake: Lake,
+    control: SubscriptionControl,
     failure: Option<Error>,
 }
 
 impl QueueSubscription {
     /// Waits for the next message. Redeliveries come before new messages.
     pub async fn receive(&mut self) -> Result<Message, Error> {
-        loop {
-            if let Some(message) = self.receive_batch(1).await?.pop() {
-                return Ok(message);
-            }
-        }
+        self.receive_batch(1).await.map(MessageBatch::into_only)
     }
 
     /// Like [`receive`](Self::receive), but returns `None` if no message came in this time.
@@ -157,42 +157,69 @@ impl QueueSubscription {
 
     /// Waits for the next message, and returns it with those that follow in its data file: `max` at most, and no more than
     /// 1,000 or 5 MiB.
-    pub async fn receive_batch(&mut self, max: usize) -> Result<Vec<Message>, Error> {
+    pub async fn receive_batch(&mut self, max: usize) -> Result<MessageBatch, Error> {
         let lost = |what: String| Err(Error::new(ErrorKind::Lost, what));
         loop {
             if let Some(failure) = &self.failure {
                 return Err(failure.clone());
             }
             match self.subscription.receive(max.max(1)).await {
-                Ok(Delivery::Messages(messages)) => return Ok(Message::of_delivery(&messages, &self.handle)),
+                Ok(Delivery::Messages(messages)) => {
+                    return Ok(MessageBatch::delivered(messages, &self.control.handle));
+                }
                 Ok(Delivery::Lost(file)) => return lost(file.to_string()),
                 Ok(Delivery::Removed(gone)) => {
                     let (first, last) = gone.into_inner();
                     return lost(format!("versions {first} to {last} expired before they were acknowledged"));
                 }
                 Ok(Delivery::End(_)) => {}
-                Err(error) => self.failure = Some(Error::of_subscription(error, &self.lake)),
+                Err(error) => self.failure = Some(self.control.error(error)),
             }
         }
     }
 
     /// Saves all acknowledgements. They are durable when this returns.
     pub async fn flush(&self) -> Result<(), Error> {
-        self.handle.flush().await.map_err(|error| Error::of_subscription(error, &self.lake))
+        self.control.flush().await
     }
 
     /// Like [`Queue::statistics`], but a later call reads only what has changed. Acknowledgements count once they are saved.
-    pub async fn statistics(&mut self) -> Result<Statistics, Error> {
-        self.monitor
-            .stats()
-            .await
-            .map(Statistics::of)
-            .map_err(|error| Error::of_subscription(error, &self.lake))
+    pub async fn statistics(&self) -> Result<Statistics, Error> {
+        self.control.statistics().await
+    }
+
+    /// For other tasks, to flush and get statistics while this one waits for a message.
+    pub fn control(&self) -> SubscriptionControl {
+        self.control.clone()
     }
 
     /// Saves all acknowledgements and gives the subscription back. Other consumers get what isn't acknowledged.
     pub async fn close(self) -> Result<(), Error> {
-        self.subscription.close().await.map_err(|error| Error::of_subscription(error, &self.lake))
+        self.subscription.close().await.map_err(|error| self.control.error(error))
+    }
+}
+
+/// The calls of a [`QueueSubscription`] that may run beside its receiving. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct SubscriptionControl {
+    handle: Arc<SubscriptionHandle>,
+    monitor: Arc<tokio::sync::Mutex<SubscriptionMonitor>>,
+    lake: Lake,
+}
+
+impl SubscriptionControl {
+    /// See [`QueueSubscription::flush`].
+    pub async fn flush(&self) -> Result<(), Error> {
+        self.handle.flush().await.map_err(|error| self.error(error))
+    }
+
+    /// See [`QueueSubscription::statistics`].
+    pub async fn statistics(&self) -> Result<Statistics, Error> {
+        self.monitor.lock().await.stats().await.map(Statistics::of).map_err(|error| self.error(error))
+    }
+
+    fn error(&self, error: SubscriptionError) -> Error {
+        Error::of_subscription(error, &self.lake)
     }
 }
 

@@ -91,12 +91,16 @@ impl Diagnosis {
     {
         let place = config.describe();
         let unreachable = |detail: &str| {
+            let remedy = match detail.contains(UNKNOWN_ISSUER) {
+                true => Some(Remedy::TrustAuthority),
+                false => advice(detail).map(|_| Remedy::Endpoint),
+            };
             let advice = advice(detail).unwrap_or(CHECK);
             Self {
                 error: StorageError::Other(format!(
                     "the store does not answer: {detail}; {advice} ({place})"
                 )),
-                remedy: detail.contains(UNKNOWN_ISSUER).then_some(Remedy::TrustAuthority),
+                remedy,
                 is_unreachable: true,
             }
         };

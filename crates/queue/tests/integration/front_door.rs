@@ -67,7 +67,7 @@ async fn messages_of_one_interval_share_a_file_with_and_without_keys() {
     assert!(first.is_committed() && producer.committed_messages() == 4);
 
     let mut consumer = queue.consumer().open().await.unwrap();
-    let messages = consumer.receive_batch(10).await.unwrap();
+    let messages = Vec::from_iter(consumer.receive_batch(10).await.unwrap());
     let contents: Vec<_> = messages.iter().map(|message| (message.key(), text(message))).collect();
     assert_eq!(contents, [(None, "a"), (Some("ann"), "b"), (Some(""), ""), (None, "d")]);
     assert!(messages.iter().all(|message| message.commit_time().is_some()));
@@ -263,6 +263,7 @@ async fn retention_expires_what_is_old() {
     tokio::time::timeout(Duration::from_secs(120), expired).await.unwrap();
     let cleaned = queue.consumer().start(StartAt::Version(0)).open().await;
     assert_eq!(described(cleaned), (ErrorKind::Broken, Some(Remedy::LongerRetention)));
+    assert_eq!(described(queue.seek("billing", StartAt::Version(0)).await), (ErrorKind::Invalid, None));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -285,7 +286,17 @@ async fn errors_have_kinds_and_remedies() {
     let wrong_key = builder(&server, "s3://s3mq/orders").option("secret_access_key", "wrong").open().await;
     assert_eq!(described(wrong_key), (ErrorKind::Credentials, None));
 
+    let with_tls = server.endpoint().replace("http:", "https:");
+    let with_tls = builder(&server, "s3://s3mq/orders").option("endpoint_url", with_tls).open().await;
+    assert_eq!(described(with_tls), (ErrorKind::Invalid, Some(Remedy::Endpoint)));
+
     let queue = queue(&server).await;
+    assert_eq!(described(queue.subscriptions().await), (ErrorKind::NotFound, None));
+    let beyond = || queue.subscription("a").start(StartAt::Version(9)).open();
+    assert_eq!(described(beyond().await), invalid);
+    send(&queue, &["a"]).await;
+    assert_eq!(described(beyond().await), invalid);
+    assert_eq!(described(queue.seek("a", StartAt::Version(9)).await), invalid);
     assert_eq!(described(queue.producer().retention(Duration::from_secs(1)).open().await), invalid);
     assert_eq!(described(queue.producer().commit_interval(Duration::MAX).open().await), invalid);
     assert_eq!(
@@ -337,6 +348,26 @@ async fn a_dropped_message_comes_again_unless_it_was_acknowledged() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_batch_is_settled_as_a_whole() {
+    let server = server("").await;
+    let queue = queue(&server).await;
+    send(&queue, &["a", "b", "c"]).await;
+    let mut subscription = queue.subscription("billing").nack_delay(Duration::ZERO).open().await.unwrap();
+    let control = subscription.control();
+    drop(subscription.receive_batch(2).await.unwrap());
+    let again = subscription.receive_batch(10).await.unwrap();
+    assert!(again.data().eq([b"a", b"b"]) && again.keys().eq([Some("key"); 2]) && again.redeliveries() == 1);
+    let receipt = again.into_receipt();
+    control.flush().await.unwrap();
+    assert_eq!(control.statistics().await.unwrap().backlog, 3);
+    receipt.ack();
+    let last = subscription.receive_batch(10).await.unwrap();
+    assert_eq!((last.len(), last.position().message, receipt.is_open()), (1, 2, false));
+    control.flush().await.unwrap();
+    assert_eq!(control.statistics().await.unwrap().backlog, 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_the_contents_of_messages_fill_a_batch() {
     let server = server("").await;
     let queue = queue(&server).await;
@@ -348,6 +379,23 @@ async fn only_the_contents_of_messages_fill_a_batch() {
     let mut consumer = queue.consumer().open().await.unwrap();
     for in_file in [3, 1] {
         assert_eq!(consumer.receive_batch(10).await.unwrap().len(), in_file);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn many_messages_are_sent_in_parts_that_keep_to_the_size_of_a_batch() {
+    let server = server("").await;
+    let queue = queue(&server).await;
+    let producer = queue.producer().commit_interval(NEVER).max_batch_bytes(32).open().await.unwrap();
+    let mut rest = [&[[0; 1].as_slice(); 40][..], &[&[0; 99]]].concat();
+    while !rest.is_empty() {
+        let (count, _) = producer.send_some(rest.iter().map(|data| (None, *data))).await.unwrap();
+        rest.drain(..count);
+    }
+    producer.close().await.unwrap();
+    let mut consumer = queue.consumer().open().await.unwrap();
+    for in_file in [32, 8, 1] {
+        assert_eq!(consumer.receive_batch(100).await.unwrap().len(), in_file);
     }
 }
 
