@@ -13,7 +13,7 @@ fn with_rules(options: &str, rules: &str) -> Store {
 #[test]
 fn a_store_that_checks_a_condition_and_writes_later_is_refused() {
     let store = with_rules("", "[[rule]]\nkey = '*/race-*'\naction = 'racy-condition'\ndelay_ms = 1000");
-    for command in [CHECK, BENCH] {
+    for command in [CHECK, BENCH, "send --lake-path t", "receive --lake-path t --subscription s"] {
         let finished = store.s3mq(command).run();
         finished.exits(1).complains(&["`If-None-Match: *`", "is not atomic", store.endpoint()]);
         leaves_nothing(&store, &finished);

@@ -35,7 +35,7 @@ pub enum Needs {
     Read,
     /// Also put, like a producer. The test objects stay if it may not delete them.
     Write,
-    /// Also delete, like a bench. Only then do conditional PUTs race.
+    /// Also delete, like a bench.
     Delete,
 }
 
@@ -70,7 +70,8 @@ pub async fn preflight_for(
 
     let directory = prefix.child(PREFLIGHT).child(&random::id().to_string());
     let keys: Vec<_> = (0..KEYS).map(|key| directory.join(&format!("object-{key}"))).collect();
-    let races = if needs == Needs::Delete { RACES } else { 0 };
+    // Producers and subscriptions start often, so they pay for one race.
+    let races = if needs == Needs::Delete { RACES } else { 1 };
     let raced: Vec<_> = (0..races).map(|key| directory.join(&format!("race-{key}"))).collect();
     let first = "first ".repeat(BODY_BYTES / 6);
     let result = match create(store.objects().as_ref(), &keys[0], first.clone()).await {
