@@ -1,37 +1,29 @@
 //! A consumer of a subscription: holds its lease, reads the table and dispatches messages to handlers.
 
+mod open;
+
 use std::collections::VecDeque;
 use std::ops::{Deref, RangeInclusive};
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use futures::FutureExt;
-use parking_lot::Mutex;
-use tokio::sync::Notify;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
-use uuid::Uuid;
+use tokio::time::{Instant, sleep_until, timeout};
 
-use super::binding::bind;
 use super::dead_letters::DeadLetters;
-use super::directory::{cursor_object, member_object, register};
-use super::handle::{Activity, SubscriptionHandle, WaitReason};
+use super::handle::{SubscriptionHandle, WaitReason};
 use super::members::Membership;
 use super::messages::Messages;
-use super::slots::{Slot, Slots, slots_by_key};
-use super::state::State;
+use super::slots::{Slot, slots_by_key};
 use super::table_reader::{Read, TableReader};
-use super::{Delivery, SubscriptionError, SubscriptionOptions, SubscriptionType};
+use super::{Delivery, SubscriptionError};
 use crate::consume::consumer::Followed;
 use crate::consume::position::Position;
 use crate::consume::received::{LostFile, Received, ReceivedBatch};
 use crate::error::QueueError;
-use crate::lease::{LeaseError, RENEWALS, Taken, Watch};
+use crate::lease::LeaseError;
 use crate::log::entry::EndOfStream;
-use crate::log::lake::Lake;
-use crate::log::subscription_keys::SubscriptionName;
-use crate::random;
 
 /// What was read and not dispatched yet, in table order.
 #[derive(Debug)]
@@ -87,128 +79,6 @@ const MAX_DEAD_LETTERS: usize = 1_000;
 const LONGEST_WAIT: Duration = Duration::from_millis(200);
 
 impl Subscription {
-    /// Consumes a subscription, and creates it if there is none of this name. If another consumer has it, an `exclusive`
-    /// one is refused as soon as that one renews its lease, and a `failover` one waits. With `shared` and `key_shared`, it
-    /// joins the others.
-    ///
-    /// # Errors
-    /// See [`SubscriptionError`].
-    pub async fn open(
-        lake: &Lake,
-        name: SubscriptionName,
-        options: SubscriptionOptions,
-    ) -> Result<Self, SubscriptionError> {
-        let lake = &lake.bound();
-        bind(lake, &name, options.consumer.start).await?;
-        let (id, subscription_type) = (random::id(), options.subscription_type);
-        let cursor = cursor_object(lake, &name).read().await?;
-        // Fails for a subscription of another type before anything is written or waited for.
-        State::of_type(cursor.as_ref().map(|(record, _)| record), lake, &name, subscription_type)?;
-        let has_members = subscription_type.has_members();
-        let (taken, has_waited) = match has_members {
-            true => (take_part(lake, &name, id, &options).await?, false),
-            false => take_over(lake, &name, id, &options).await?,
-        };
-        let taken = taken.with_conditions().await?;
-
-        let mut before = taken.state().clone();
-        for slot in before.slots.values_mut() {
-            (slot.generation, slot.was_left) = (taken.generation(), taken.was_left);
-        }
-        let mut slots = Slots::new(&options);
-        slots.take(&before.slots);
-        // A standby ends together with the consumer that it took over from.
-        slots.ended = if has_waited { before.ended.continued() } else { before.ended.for_new_consumer() };
-        let (slots, activity) = (Arc::new(Mutex::new(slots)), Arc::<Mutex<Activity>>::default());
-        let (kept, idle, since) = (slots.clone(), activity.clone(), Instant::now());
-        let place = lake.clone();
-        let lease = taken.keep(options.ack_interval, move || {
-            let slots = kept.lock();
-            let idle_seconds = idle.lock().waited_seconds.get(&WaitReason::Data).copied().unwrap_or_default();
-            let age_and_idle_ms = (since.elapsed().as_millis() as u64, (1e3 * idle_seconds) as u64);
-            State {
-                subscription_type,
-                ended: slots.ended,
-                age_and_idle_ms: has_members.then_some(age_and_idle_ms),
-                is_closed: slots.is_closed,
-                slots: slots.save(id),
-                ..State::default()
-            }
-            .in_table(&place)
-        });
-        let table = TableReader::new(lake, &options, &slots);
-        let dead_letters = DeadLetters::new(lake, &name)?;
-        let (lake, changed) = (lake.clone(), Notify::new());
-        let mut subscription = Self {
-            shared: Arc::new(SubscriptionHandle {
-                name,
-                lake,
-                options,
-                slots,
-                lease,
-                failure: Default::default(),
-                changed,
-                activity,
-                waiting_handlers: AtomicUsize::new(0),
-            }),
-            table,
-            waiting: VecDeque::new(),
-            chosen: VecDeque::new(),
-            dead: Vec::new(),
-            queue: VecDeque::new(),
-            dead_letters: Arc::new(dead_letters.into()),
-            adding: JoinSet::new(),
-            saving: JoinSet::new(),
-            has_patience: true,
-            waits_until: None,
-            membership: None,
-            is_full: false,
-        };
-        let begun = async {
-            subscription.begin(id, before).await?;
-            Ok(register(&subscription.lake, &subscription.name).await?)
-        };
-        match begun.await {
-            Ok(()) => Ok(subscription),
-            Err(error) => {
-                // The first error says what is wrong.
-                let _ = subscription.close().await;
-                Err(error)
-            }
-        }
-    }
-
-    /// Makes sure that the table can be read, and saves where a new subscription begins.
-    async fn begin(&mut self, id: Uuid, before: State) -> Result<(), SubscriptionError> {
-        let shared = self.shared.clone();
-        if shared.options.subscription_type.has_members() {
-            self.membership = Some(Membership::join(&shared, id).await?);
-            return Ok(());
-        }
-        let is_new = before.slots.is_empty();
-        match is_new {
-            true => self.table.start(shared.options.consumer.start),
-            false => self.table.resume(before.mark_delete()),
-        }
-        while self.table.first_position().is_none() {
-            match self.table.next().await? {
-                Read::Removed(gone) if is_new => {
-                    let oldest = gone.end() + 1;
-                    return Err(QueueError::CleanedAway { gone, oldest }.into());
-                }
-                read => self.take(read)?,
-            }
-        }
-        if is_new {
-            let first = self.table.first_position().unwrap_or_default();
-            let mut state = State::beginning_at(shared.options.subscription_type, first);
-            state.slots.values_mut().for_each(|slot| slot.generation = shared.lease.generation());
-            shared.slots.lock().take(&state.slots);
-            shared.lease.flush().await?;
-        }
-        Ok(())
-    }
-
     /// What the handlers share. It stays usable after [`Subscription::dispatch`].
     pub fn handle(&self) -> Arc<SubscriptionHandle> {
         self.shared.clone()
@@ -272,29 +142,17 @@ impl Subscription {
         let (shared, since) = (self.shared.clone(), Instant::now());
         let next_redelivery = shared.slots.lock().next_redelivery();
         let until = next_redelivery.into_iter().chain([since + LONGEST_WAIT]).min().unwrap_or(since);
-        let mut fetch_took = None;
-        let is_held_up = self.is_full || self.table.is_full();
+        let (is_full, is_held_up) = (self.is_full, self.is_full || self.table.is_full());
+        let mut wait = Wait { subscription: self, since, is_held_up, fetch_took: None };
         tokio::select! {
             biased;
-            read = self.table.next(), if !self.is_full => {
+            read = wait.subscription.table.next(), if !is_full => {
                 let read = read?;
-                fetch_took = Some(self.table.fetch_took());
-                self.take(read)?;
+                wait.fetch_took = Some(wait.subscription.table.fetch_took());
+                wait.subscription.take(read)?;
             }
             () = shared.changed.notified() => {}
             () = sleep_until(until) => {}
-        }
-        let (took, mut activity) = (since.elapsed(), shared.activity.lock());
-        activity.waits += 1;
-        if !shared.has_waiting_handler() {
-            activity.waited(WaitReason::Permits, took);
-        } else if is_held_up {
-            activity.waited(WaitReason::Acknowledgements, took);
-        } else {
-            let is_fetching = self.table.is_fetching();
-            let reads = fetch_took.unwrap_or(if is_fetching { took } else { Duration::ZERO }).min(took);
-            activity.waited(WaitReason::Reads, reads);
-            activity.waited(WaitReason::Data, took - reads);
         }
         Ok(())
     }
@@ -303,7 +161,7 @@ impl Subscription {
     ///
     /// **Finding messages that crash their handler**, with `max_redeliveries`: deliveries are saved together with
     /// acknowledgements, so the last ones before a crash are missing. Therefore, the next consumer counts and saves its
-    /// deliveries of suspected messages ([`Slots::is_suspected`]) before it makes them, up to `max_entries` at a time. With
+    /// deliveries of suspected messages (`Slots::is_suspected`) before it makes them, up to `max_entries` at a time. With
     /// each attempt, fewer are delivered together, and nothing else is pending. On its last attempt a message is alone, so
     /// that its neighbours aren't blamed.
     async fn prepare(&mut self) -> Result<Option<Messages>, SubscriptionError> {
@@ -558,57 +416,36 @@ impl Subscription {
     }
 }
 
+/// Notes a wait when it ends, also by the caller's timeout. A member whose idle time is missing seems busy, and loses slots.
+struct Wait<'a> {
+    subscription: &'a mut Subscription,
+    since: Instant,
+    is_held_up: bool,
+    /// Of what was read, if that ended the wait.
+    fetch_took: Option<Duration>,
+}
+
+impl Drop for Wait<'_> {
+    fn drop(&mut self) {
+        let Subscription { shared, table, .. } = &*self.subscription;
+        let (took, mut activity) = (self.since.elapsed(), shared.activity.lock());
+        activity.waits += 1;
+        if !shared.has_waiting_handler() {
+            activity.waited(WaitReason::Permits, took);
+        } else if self.is_held_up {
+            activity.waited(WaitReason::Acknowledgements, took);
+        } else {
+            let so_far = if table.is_fetching() { took } else { Duration::ZERO };
+            let reads = self.fetch_took.unwrap_or(so_far).min(took);
+            activity.waited(WaitReason::Reads, reads);
+            activity.waited(WaitReason::Data, took - reads);
+        }
+    }
+}
+
 impl Drop for Subscription {
     /// Handlers may outlive it with what they share, and must not keep the lease alive.
     fn drop(&mut self) {
         self.shared.lease.abandon();
     }
-}
-
-/// How a lease names its holder to people.
-pub(super) fn holder(id: Uuid) -> String {
-    let host = s3mq_system::host_name().unwrap_or_else(|| "an unknown host".to_owned());
-    format!("consumer {id}, process {} of {host}", std::process::id())
-}
-
-/// Takes the lease of an `exclusive` or `failover` subscription. Also returns whether it waited for another consumer to
-/// end.
-async fn take_over(
-    lake: &Lake,
-    name: &SubscriptionName,
-    id: Uuid,
-    options: &SubscriptionOptions,
-) -> Result<(Taken<State>, bool), SubscriptionError> {
-    let (mut watch, mut has_waited) = (Watch::default(), false);
-    loop {
-        let of_type = |before: Option<&_>| {
-            // A standby doesn't bring a subscription back that was deleted while it waited.
-            if has_waited {
-                State::refuse_deleted(before, lake, name)?;
-            }
-            State::of_type(before, lake, name, options.subscription_type)
-        };
-        match cursor_object(lake, name).take(&mut watch, &holder(id), options.lease, of_type).await {
-            Err(SubscriptionError::Lease(LeaseError::Held { holder, .. })) => {
-                if options.subscription_type == SubscriptionType::Exclusive {
-                    return Err(SubscriptionError::Held { name: name.clone(), holder });
-                }
-                has_waited = true;
-                sleep(options.lease / RENEWALS).await;
-            }
-            taken => return Ok((taken?, has_waited)),
-        }
-    }
-}
-
-/// Takes the lease of a consumer's own object in a `shared` or `key_shared` subscription.
-async fn take_part(
-    lake: &Lake,
-    name: &SubscriptionName,
-    id: Uuid,
-    options: &SubscriptionOptions,
-) -> Result<Taken<State>, SubscriptionError> {
-    let own = member_object(lake, name, id);
-    let new = |_: Option<&_>| State::of_type(None, lake, name, options.subscription_type);
-    own.take(&mut Watch::default(), &holder(id), options.lease, new).await
 }

@@ -174,3 +174,9 @@ pub(super) async fn member_ids(
     let named = assignment.slots.values().flat_map(|slot| [slot.owner, slot.next_owner]).flatten();
     Ok(listed.chain(named).filter(|id| *id != REGISTRATION).collect())
 }
+
+/// How a lease names its holder to people.
+pub(super) fn holder(id: Uuid) -> String {
+    let host = s3mq_system::host_name().unwrap_or_else(|| "an unknown host".to_owned());
+    format!("consumer {id}, process {} of {host}", std::process::id())
+}

@@ -18,8 +18,7 @@ use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
 use super::binding::open_if_there;
-use super::consumer::holder;
-use super::directory::{cursor_object, member_ids, member_object, register};
+use super::directory::{cursor_object, holder, member_ids, member_object, register};
 use super::handle::SubscriptionHandle;
 use super::slots::SlotRecord;
 use super::state::State;

@@ -114,3 +114,24 @@ fn a_coordinator_that_can_not_list_its_members_ends() {
         }
     });
 }
+
+#[test]
+fn waits_that_the_caller_ends_count_as_idle() {
+    each(async |world| {
+        let (_connection, lake) = table(&world.bucket).await;
+        let mut subscription = world.acknowledge_some(&lake).await;
+        for number in 3..6 {
+            let message = next(&mut subscription).await.unwrap();
+            subscription.ack(&message);
+            world.bucket.lock().ledger.acknowledge(number);
+        }
+        let idle = |subscription: &Subscription| subscription.activity().waited_seconds[&WaitReason::Data];
+        let _ = timeout(SECOND, next(&mut subscription)).await;
+        let before = idle(&subscription);
+        for _ in 0..40 {
+            timeout(SECOND / 20, next(&mut subscription)).await.unwrap_err();
+        }
+        assert!((idle(&subscription) - before - 2.0).abs() < 0.1, "{}", idle(&subscription) - before);
+        subscription.close().await.unwrap();
+    });
+}
