@@ -21,7 +21,7 @@ use crate::log::entry::Entry;
 use crate::log::lake::Lake;
 use crate::table::access::{Access, deletion_vectors, is_created_by_s3mq};
 use crate::table::commit::TIP_MAY_BE_STALE;
-use crate::table::identity::{check_entry, refuse_replaced};
+use crate::table::identity::{check_entry, has_table, refuse_replaced};
 use s3mq_clock::monotonic_ns;
 
 #[derive(Debug)]
@@ -307,7 +307,10 @@ impl Tail {
             return Ok(Beyond::Late);
         }
         match listed.first() {
-            Some(&oldest) if oldest > awaited => {
+            // Without a beginning, these are the remains of a deleted table.
+            Some(&oldest)
+                if oldest > awaited && (self.lake.table_id().is_some() || has_table(&self.lake).await?) =>
+            {
                 let gone = awaited..=later - 1;
                 if !held_no_message(&self.lake, &gone).await? {
                     return Err(QueueError::CleanedAway { gone, oldest: later });

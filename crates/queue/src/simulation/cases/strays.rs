@@ -146,3 +146,20 @@ fn a_commit_that_strays_into_a_cleaned_log_leaves_no_gap() {
     })
     .unwrap();
 }
+
+#[test]
+fn a_commit_that_strays_into_an_empty_place_is_not_taken_for_a_cleaned_log() {
+    each(async |world| {
+        world.produce_batches(Frozen::No, 40, SECOND / 10).await;
+        sleep(3 * SECOND).await;
+        world.freeze(Role::Producer, Frozen::BeforeACommit, 1);
+        sleep(SECOND).await;
+        world.clean().await;
+        world.consume().await;
+        sleep(5 * SECOND).await;
+        world.thaw().await;
+        sleep(15 * SECOND).await;
+        world.collect();
+        world.clean().await;
+    });
+}
