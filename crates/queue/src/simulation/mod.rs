@@ -431,7 +431,6 @@ fn nothing_is_lost_while_tables_stores_and_processes_come_and_go() {
 }
 
 #[test]
-#[ignore = "run by the soak: on a busy machine, a commit's body has differed between two runs, for an unknown reason"]
 fn a_seed_gives_the_same_requests_every_time() {
     for seed in 20..32 {
         let [first, second] = [(); 2].map(|()| simulate(seed, at_random).unwrap().requests);

@@ -136,10 +136,12 @@ impl HttpService for Service {
         let mut answer = {
             let mut bucket = bucket.lock();
             bucket.now_ms = s3mq_clock::wall_us() / 1_000 + bucket.ahead_ms;
-            let (number, hash) = (connection.number, XxHash64::oneshot(0, &body));
+            let hash = || format!("{:x}", XxHash64::oneshot(0, &body));
+            let (number, content) =
+                (connection.number, str::from_utf8(&body).map_or_else(|_| hash(), Into::into));
             let target = request.uri.path_and_query().unwrap();
             let line =
-                format!("{} ms, process {number}: {} {target} {hash:x}", bucket.now_ms, request.method);
+                format!("{} ms, process {number}: {} {target} {content}", bucket.now_ms, request.method);
             bucket.requests.push(line);
             // No condition can keep a deletion that is on its way from the next table, nor a first entry from what is left of
             // the last (docs/deleting.md).
@@ -231,6 +233,9 @@ impl Bucket {
         let header = |name| request.headers.get(name).map(|value| value.to_str().unwrap());
         let answer = Response::builder();
         let answer = match (request.method.as_str(), self.objects.get(key)) {
+            ("GET", _) if request.uri.query().is_some_and(|query| query.starts_with("events=")) => {
+                answer.header("content-type", "text/event-stream").body(String::new().into())
+            }
             ("GET", _) if key.is_empty() => {
                 answer.body(self.list(request.uri.query().unwrap(), has_faults).into())
             }

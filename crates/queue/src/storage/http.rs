@@ -58,10 +58,15 @@ impl Trust {
 pub(crate) static SIMULATED: std::sync::OnceLock<fn(&Config) -> Option<HttpClient>> =
     std::sync::OnceLock::new();
 
+#[cfg(test)]
+fn simulated(config: &Config) -> Option<HttpClient> {
+    SIMULATED.get().and_then(|client| client(config))
+}
+
 /// The HTTP client for the queue's requests.
 pub(super) fn client(config: &Config) -> Result<HttpClient, StorageError> {
     #[cfg(test)]
-    if let Some(simulated) = SIMULATED.get().and_then(|client| client(config)) {
+    if let Some(simulated) = simulated(config) {
         return Ok(simulated);
     }
     build(config, reqwest::Client::builder().timeout(config.request_timeout))
@@ -69,6 +74,10 @@ pub(super) fn client(config: &Config) -> Result<HttpClient, StorageError> {
 
 /// The HTTP client for notifications, whose answers have no end.
 pub(super) async fn stream_client(config: Arc<Config>) -> Result<HttpClient, StorageError> {
+    #[cfg(test)]
+    if let Some(simulated) = simulated(&config) {
+        return Ok(simulated);
+    }
     let builder = reqwest::Client::builder().read_timeout(super::notifications::SILENCE);
     // Reading the system's certificates takes many milliseconds, and messages may be under way.
     let builder = builder.tls_built_in_root_certs(!config.plain_http());
