@@ -14,6 +14,14 @@ test:
 test-all dir="target/venv": test
     scripts/with-minio.sh scripts/test-ignored.sh {{dir}}
 
+# Build the Python package's wheel, with the command and Kafka in it, into target/wheels
+wheel:
+    scripts/wheel.sh target/wheels
+
+# Test the wheel in a new environment
+test-python *flags="": wheel
+    scripts/test-python.sh target/wheels/*.whl {{flags}}
+
 # What takes too long for every change: chaos and simulation with new seeds (or from this one on), and the slow checks
 soak seed="":
     scripts/with-minio.sh scripts/soak.sh {{seed}}

@@ -1,0 +1,227 @@
+"""What the blocking classes and those for asyncio share: all that doesn't wait, and the end of what isn't closed."""
+
+from __future__ import annotations
+
+import atexit
+import queue
+import threading
+import warnings
+import weakref
+from collections.abc import Callable, Generator, Mapping
+from contextlib import ExitStack
+from typing import TYPE_CHECKING, Any
+
+from . import _native
+from ._errors import Error, UnclosedWarning
+from ._types import QueueOptions, Seconds
+from ._waiting import end_logging, finish, logger, start_logging, wait
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
+
+# How long a block that Ctrl-C or a cancellation ends waits for its close, which then goes on in the background.
+INTERRUPTED_SECONDS = 0.5
+# How long the interpreter's exit waits for that, and for what was left open.
+EXIT_SECONDS = 3
+MAX_BATCH_MESSAGES = 65_536
+
+_open: weakref.WeakSet[Closable] = weakref.WeakSet()
+
+
+def open_queue(
+    url: str, storage_options: Mapping[str, object] | None, options: QueueOptions
+) -> _native.Call[_native.Queue]:
+    given = [(name, str(value)) for name, value in (storage_options or {}).items() if value is not None]
+    call = _native.open_queue(url, given, options)
+    start_logging()
+    return call
+
+
+class BaseQueue:
+    _queue: _native.Queue
+
+    @classmethod
+    def _of(cls, native: _native.Queue) -> Self:
+        made = cls.__new__(cls)
+        made._queue = native
+        return made
+
+    @property
+    def url(self) -> str:
+        """The table's place, as s3://BUCKET/PATH."""
+        return self._queue.url()
+
+    def dead_letters(self) -> Self:
+        """The queue of the messages that exceeded `max_redeliveries`, at PATH-dead-letter."""
+        return self._of(self._queue.dead_letters())
+
+    def requests(self) -> dict[str, int]:
+        """How many requests this queue and all that it opened have sent, by purpose, without those of checkpoints."""
+        return self._queue.requests()
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} {self.url}>"
+
+
+class Closable:
+    """Closes in the background if it is dropped, or still open when the interpreter exits."""
+
+    _inner: _native.Producer | _native.Consumer
+
+    def __init__(self) -> None:
+        self._is_open = True
+        _open.add(self)
+
+    def _close(self) -> _native.Call[object]:
+        self._is_open = False
+        return self._inner.close()
+
+    def _abandon(self) -> None:
+        self._close().cancel()
+
+    def __del__(self, is_forked: Callable[[], bool] = _native.is_forked) -> None:
+        # The default keeps the function while the interpreter takes this module apart.
+        if self._is_open and not is_forked():
+            self._abandon()
+
+
+@atexit.register
+def _close_all() -> None:
+    if _native.is_forked():
+        return
+    # In reverse order, and all of them even if a warning is raised.
+    with ExitStack() as steps:
+        steps.callback(end_logging)
+        steps.callback(_await_closed)
+        for closable in list(_open):
+            steps.callback(closable.__del__)
+
+
+def _await_closed() -> None:
+    try:
+        _native.closed_all().wait(EXIT_SECONDS)
+    except (TimeoutError, KeyboardInterrupt):
+        problem = "s3mq exits before all is closed: messages may be uncommitted, or acknowledgements unsaved"
+        warnings.warn(problem, UnclosedWarning, stacklevel=1)
+
+
+class BaseProducer(Closable):
+    _inner: _native.Producer
+
+    def __init__(self, native: _native.Producer) -> None:
+        self._inner, self._callbacks = native, Callbacks()
+        super().__init__()
+
+    @property
+    def committed(self) -> int:
+        """How many of the first messages are known to be committed."""
+        return self._inner.committed()
+
+    @property
+    def pending(self) -> int:
+        """How many messages were sent and aren't known to be committed."""
+        return self._inner.pending()
+
+    def _abandon(self) -> None:
+        pending = self.pending
+        super()._abandon()
+        if pending:
+            problem = f"a producer was dropped with {pending} messages that aren't committed; close it, or use `with`"
+            warnings.warn(problem, UnclosedWarning, stacklevel=3)
+
+
+class BaseConsumer(Closable):
+    _inner: _native.Consumer
+
+    def __init__(self, native: _native.Consumer) -> None:
+        self._inner = native
+        super().__init__()
+
+    def stop(self) -> None:
+        """Ends its iteration and all polls, now and later. Messages can still be acknowledged until it is closed.
+
+        It doesn't wait, and may be called by a signal handler or another thread.
+        """
+        self._inner.stop()
+
+    @property
+    def stopped(self) -> bool:
+        """Whether `stop` or `close` was called."""
+        return self._inner.is_stopped()
+
+
+class Confirmation:
+    """The future of a message's commit. Wait by `result` or `await`, or drop it: `flush` and `close` raise too.
+
+    After an error the message may still have been committed, once, if the store's answer was lost.
+    """
+
+    __slots__ = ("_callbacks", "_commit")
+
+    def __init__(self, commit: _native.Commit, callbacks: Callbacks) -> None:
+        self._commit = commit
+        self._callbacks = callbacks
+
+    def done(self) -> bool:
+        """Whether the commit is made or has failed."""
+        return self._commit.is_done()
+
+    def result(self, timeout: Seconds | None = None) -> None:
+        """Waits for the commit. Raises its error, or TimeoutError."""
+        wait(self._commit.outcome(), timeout)
+
+    def exception(self, timeout: Seconds | None = None) -> Error | None:
+        """Like `result`, but returns the commit's error."""
+        try:
+            self.result(timeout)
+        except Error as error:
+            return error
+        return None
+
+    def add_done_callback(self, callback: Callable[[Confirmation], object]) -> None:
+        """Has `callback(self)` called once it is done, in a thread of its producer's and in the order of these calls."""
+        self._callbacks.add(self, callback)
+
+    def __await__(self) -> Generator[Any, None, None]:
+        yield from finish(self._commit.outcome()).__await__()
+
+
+class Callbacks:
+    """Calls the callbacks of a producer's confirmations, in a thread that lives while there are any."""
+
+    def __init__(self) -> None:
+        self._waiting: queue.SimpleQueue[tuple[Confirmation, Callable[[Confirmation], object]]] = queue.SimpleQueue()
+        self._lock = threading.RLock()
+        self._thread: threading.Thread | None = None
+
+    def add(self, confirmation: Confirmation, callback: Callable[[Confirmation], object]) -> None:
+        confirmation.done()  # Raises after a fork, where the lock may be held for ever.
+        with self._lock:
+            self._waiting.put((confirmation, callback))
+            if self._thread is None:
+                self._thread = threading.Thread(target=self._run, name="s3mq-callbacks", daemon=True)
+                self._thread.start()
+
+    def _run(self) -> None:
+        while True:
+            with self._lock:
+                if self._waiting.empty():
+                    self._thread = None
+                    return
+            confirmation, callback = self._waiting.get()
+            if not confirmation.done():
+                confirmation.exception()
+            try:
+                callback(confirmation)
+            except BaseException:  # noqa: BLE001 - later callbacks must still be called
+                logger.exception("the callback of a confirmation failed")
+
+    def join(self) -> None:
+        """Waits until all have been called, unless one of them is the caller."""
+        with self._lock:
+            thread = self._thread
+        if thread and thread is not threading.current_thread():
+            thread.join()
+
+    def __bool__(self) -> bool:
+        return self._thread is not None

@@ -1,0 +1,185 @@
+"""The queue for threads. All classes may be shared between them, and release the GIL while they wait."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from . import _native
+from ._base import (
+    INTERRUPTED_SECONDS,
+    MAX_BATCH_MESSAGES,
+    BaseConsumer,
+    BaseProducer,
+    BaseQueue,
+    Closable,
+    Confirmation,
+    open_queue,
+)
+from ._errors import Error
+from ._native import Batch, Message
+from ._types import (
+    ArrowArray,
+    ArrowStream,
+    Bytes,
+    ConsumerOptions,
+    Position,
+    ProducerOptions,
+    QueueOptions,
+    Seconds,
+    Start,
+    Statistics,
+    SubscriptionOptions,
+)
+from ._waiting import wait
+
+if TYPE_CHECKING:
+    from typing_extensions import Self, Unpack
+
+
+class Queue(BaseQueue):
+    """The place of one table, which need not exist yet. Making it connects, and fails unless the store answers.
+
+    `url` is s3://BUCKET/PATH, or a PATH within the bucket of MINIO_S3_BUCKET or AWS_S3_BUCKET. If MINIO_S3_ENDPOINT is
+    set, that is the store, with the keys in MINIO_S3_ACCESS_KEY and MINIO_S3_SECRET_ACCESS_KEY. Otherwise the AWS_*
+    variables and profiles apply. `storage_options` come first, by the names that deltalake has for them, such as
+    endpoint_url, region, access_key_id and secret_access_key. `QueueOptions` describes the other arguments.
+    """
+
+    def __init__(
+        self, url: str, storage_options: Mapping[str, object] | None = None, **options: Unpack[QueueOptions]
+    ) -> None:
+        self._queue = wait(open_queue(url, storage_options, options))
+
+    def producer(self, **options: Unpack[ProducerOptions]) -> Producer:
+        """Opens a producer, and creates the table if there is none. `ProducerOptions` describes the arguments."""
+        return Producer(wait(self._queue.producer(options)))
+
+    def consumer(self, **options: Unpack[ConsumerOptions]) -> Consumer:
+        """Opens a consumer that gets all messages and writes nothing. `ConsumerOptions` describes the arguments."""
+        return Consumer(wait(self._queue.consumer(options)))
+
+    def subscribe(self, name: str, **options: Unpack[SubscriptionOptions]) -> Subscription:
+        """Consumes a subscription, and creates it if there is none. `SubscriptionOptions` describes the arguments.
+
+        If it has a consumer, "exclusive" raises InUseError, "failover" waits here until that one ends, and "shared"
+        and "key_shared" join it.
+        """
+        return Subscription(wait(self._queue.subscribe(name, options)))
+
+    def subscriptions(self) -> list[str]:
+        """The names of its subscriptions."""
+        return wait(self._queue.subscriptions())
+
+    def statistics(self, subscription: str) -> Statistics:
+        """The state of a subscription. For repeated calls, `Subscription.statistics` reads less."""
+        return wait(self._queue.statistics(subscription))
+
+    def seek(self, subscription: str, to: Start) -> Position:
+        """Moves a subscription that has no consumer to a `start`. All before the result counts as acknowledged."""
+        return wait(self._queue.seek(subscription, to))
+
+    def delete_subscription(self, subscription: str) -> None:
+        """Deletes a subscription that has no consumer."""
+        wait(self._queue.delete_subscription(subscription))
+
+
+class _Block(Closable):
+    def close(self, timeout: Seconds | None = None) -> None:
+        """Closes it. After TimeoutError, that goes on in the background.
+
+        A subscription saves its acknowledgements, and its other consumers get the rest.
+        """
+        wait(self._close(), timeout)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if _native.is_forked():
+            return
+        if kind is KeyboardInterrupt:
+            with suppress(TimeoutError):
+                wait(self._close(), INTERRUPTED_SECONDS)
+        else:
+            self.close()
+
+
+class Producer(BaseProducer, _Block):
+    """Sends messages, and commits them in order. Leaving its `with` block commits all, also after an exception.
+
+    After a failure of the store, every call raises that error.
+    """
+
+    def send(self, data: Bytes, key: Bytes | None = None) -> Confirmation:
+        """Sends bytes, or a str as UTF-8, and returns before the commit.
+
+        It waits only while the store is several batches behind. "key_shared" delivers the messages of a key in order.
+        """
+        return Confirmation(self._inner.try_send(data, key) or wait(self._inner.send(data, key)), self._callbacks)
+
+    def send_batch(self, batch: ArrowArray | ArrowStream) -> Confirmation:
+        """Sends the rows of an Arrow table, record batch or stream, in order and in as many commits as they need.
+
+        It has the column `data` and perhaps `key`, each binary or string. A plain array counts as `data`.
+        """
+        for rows in _native.RecordBatches(batch):
+            commit = wait(self._inner.send_rows(rows))
+        return Confirmation(commit, self._callbacks)
+
+    def flush(self, timeout: Seconds | None = None) -> None:
+        """Commits what was sent without waiting for the end of the interval, and returns once it is committed."""
+        wait(self._inner.flush(), timeout)
+
+    def close(self, timeout: Seconds | None = None) -> None:
+        """Commits what was sent, and then waits for the callbacks. After TimeoutError, it goes on in the background."""
+        call = self._close()
+        try:
+            wait(call, timeout)
+        except Error:
+            self._callbacks.join()
+            raise
+        self._callbacks.join()
+
+
+class Consumer(BaseConsumer, _Block):
+    """Receives messages. Iterating waits for each, until `stop` is called.
+
+    After LostError it goes on with the next call. Any other error is raised by all later calls.
+    """
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Message:
+        if message := self._inner.try_receive() or wait(self._inner.receive(None)):
+            return message
+        raise StopIteration
+
+    def poll(self, timeout: Seconds | None = None) -> Message | None:
+        """The next message; None if none came in this time, or after `stop`."""
+        return self._inner.try_receive() or wait(self._inner.receive(timeout))
+
+    def poll_batch(self, timeout: Seconds | None = None, *, max_messages: int = MAX_BATCH_MESSAGES) -> Batch | None:
+        """Like `poll`, with the messages that follow in the same data file. A subscription gives 1,000 at most."""
+        return wait(self._inner.receive_batch(timeout, max_messages))
+
+    def batches(self, *, max_messages: int = MAX_BATCH_MESSAGES) -> Iterator[Batch]:
+        """Iterates over the results of `poll_batch`, until `stop` is called."""
+        return iter(lambda: self.poll_batch(max_messages=max_messages), None)
+
+
+class Subscription(Consumer):
+    """A consumer that gets each message at least once, until it is acknowledged.
+
+    Leaving its `with` block saves the acknowledgements made so far and adds none, with an exception or without.
+    """
+
+    def flush(self, timeout: Seconds | None = None) -> None:
+        """Saves all acknowledgements. They are durable when this returns."""
+        wait(self._inner.flush(), timeout)
+
+    def statistics(self) -> Statistics:
+        """Its state. Acknowledgements count once they are saved."""
+        return wait(self._inner.statistics())

@@ -1,0 +1,53 @@
+"""The exceptions, by what the caller can do about them."""
+
+
+class Error(Exception):
+    """Any failure of the queue. It is raised itself for those of no other kind, such as a request that was refused."""
+
+
+class InvalidError(Error, ValueError):
+    """An argument, option or variable is wrong. Trying again doesn't help."""
+
+
+class CredentialsError(Error):
+    """There are no credentials, or the store refuses them."""
+
+
+class UnavailableError(Error):
+    """The store has not answered, or only with temporary errors, for as long as it is waited for."""
+
+
+class UnsupportedError(Error):
+    """The table isn't one that can be used in this way."""
+
+
+class NotFoundError(Error):
+    """There is no such subscription or table."""
+
+
+class InUseError(Error):
+    """Another consumer has the subscription."""
+
+
+class TakenOverError(Error):
+    """Another consumer has taken over. Subscribe again."""
+
+
+class LostError(Error):
+    """Committed messages are lost, and were skipped. The consumer goes on with the next call."""
+
+
+class BrokenError(Error):
+    """The log has a gap, can't be read, or was replaced, so messages may be lost. Nothing more is sent or delivered."""
+
+
+class ClosedError(Error):
+    """The producer or consumer was closed."""
+
+
+class ForkError(Error, RuntimeError):
+    """This process was forked after s3mq had started its threads, and can't use it."""
+
+
+class UnclosedWarning(RuntimeWarning):
+    """A producer was dropped with messages that weren't committed, or closing was cut short."""

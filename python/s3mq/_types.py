@@ -1,0 +1,127 @@
+"""Options and results. An option that is left out or None has the default of the Rust library."""
+
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Literal, NamedTuple, Protocol, TypedDict
+
+Seconds = float | timedelta
+Bytes = bytes | bytearray | memoryview | str
+Start = str | int | datetime | timedelta
+SubscriptionType = Literal["exclusive", "failover", "shared", "key_shared"]
+
+
+class ArrowArray(Protocol):
+    def __arrow_c_array__(self) -> tuple[object, object]: ...
+
+
+class ArrowStream(Protocol):
+    def __arrow_c_stream__(self) -> object: ...
+
+
+class QueueOptions(TypedDict, total=False):
+    """The keyword arguments of `Queue`. Times are seconds or timedeltas.
+
+    request_timeout: the limit of one attempt of a request; 30 s.
+    retry_timeout: how long a request is retried while the store answers others; 60 s.
+    stall_timeout: how long a store that answers nothing is waited for; 120 s.
+    hedging: whether an unusually slow GET or data PUT is sent a second time; True.
+    notifications: whether the store's notifications are used if it has any (MinIO); True.
+    """
+
+    request_timeout: Seconds | None
+    retry_timeout: Seconds | None
+    stall_timeout: Seconds | None
+    hedging: bool | None
+    notifications: bool | None
+
+
+class ProducerOptions(TypedDict, total=False):
+    """The keyword arguments of `Queue.producer`. Times are seconds or timedeltas.
+
+    commit_interval: how often a batch is committed; 1 s. With 0 (the bench's `auto`), as soon as the last one is.
+    group_commit: share commits with the table's other producers that do so, at the same interval; False.
+    retention: expire the table's messages that are older, at least 10 s; never. One producer of a table is enough.
+    keep_unacknowledged: have retention leave what a subscription hasn't acknowledged; False.
+    keys: True requires a table with keys, False creates one without. By default a new table has them.
+    max_batch_bytes: the size at which a batch is committed before its interval is over; 8 MiB.
+    compression: of data files; "none".
+    encoding: of the messages in data files; "plain".
+    checkpoint_interval: the least number of versions between two checkpoints; 1,000. With 0, none are made.
+    id: the value of the column `producer`; -1.
+    append_to_existing: also write to a table that s3mq didn't create; False.
+    """
+
+    commit_interval: Seconds | None
+    group_commit: bool | None
+    retention: Seconds | None
+    keep_unacknowledged: bool | None
+    keys: bool | None
+    max_batch_bytes: int | None
+    compression: Literal["none", "lz4", "zstd"] | None
+    encoding: Literal["plain", "prefix"] | None
+    checkpoint_interval: int | None
+    id: int | None
+    append_to_existing: bool | None
+
+
+class ConsumerOptions(TypedDict, total=False):
+    """The keyword arguments of `Queue.consumer`. Times are seconds or timedeltas.
+
+    start: "earliest" (the default), "latest", a version (int), a datetime with a time zone, an age (timedelta), or
+        one of them as text, like "2026-12-24T08:00:00Z" or "2h". An existing subscription resumes instead.
+    commit_interval: that of the producers, by which the log is polled until the actual one is learned; 1 s.
+    poll_interval: poll the log at this fixed interval, instead of when a commit is due or notified.
+    max_inflight_bytes: how much is fetched ahead, or isn't acknowledged yet; 64 MiB.
+    ignore_removes: read past a version in which another writer removed rows, instead of failing; False.
+    """
+
+    start: Start | None
+    commit_interval: Seconds | None
+    poll_interval: Seconds | None
+    max_inflight_bytes: int | None
+    ignore_removes: bool | None
+
+
+class SubscriptionOptions(ConsumerOptions, total=False):
+    """The keyword arguments of `Queue.subscribe`: those of `ConsumerOptions`, and these.
+
+    type: how messages are divided among its consumers; the type that it has, and "exclusive" for a new one.
+    nack_delay: when a refused message is delivered again; after 1 s.
+    ack_timeout: deliver a message again that wasn't acknowledged in this time; never.
+    max_redeliveries: how often a message is delivered again before it moves to `Queue.dead_letters`; for ever.
+    ack_interval: the longest time between two saves of acknowledgements; 1 s, and at most a third of the lease.
+    lease: how long the messages of a crashed or frozen consumer stay reserved for it; 3 s.
+    """
+
+    type: SubscriptionType | None
+    nack_delay: Seconds | None
+    ack_timeout: Seconds | None
+    max_redeliveries: int | None
+    ack_interval: Seconds | None
+    lease: Seconds | None
+
+
+class Position(NamedTuple):
+    """The place of a message: its version, which data file of that version, and which message of that file."""
+
+    version: int
+    file: int
+    message: int
+
+
+@dataclass(frozen=True)
+class Statistics:
+    """The state of a subscription, as its consumers last saved it.
+
+    backlog: committed messages that aren't acknowledged.
+    unacknowledged: those of them that were delivered.
+    acknowledged_until: all messages before it are acknowledged.
+    versions_behind: versions from there to the latest.
+    """
+
+    type: SubscriptionType
+    backlog: int
+    unacknowledged: int
+    acknowledged_until: Position
+    versions_behind: int
+    consumers: int

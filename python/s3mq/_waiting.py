@@ -1,0 +1,79 @@
+"""Waiting for the native module, in a thread or in an event loop, and passing its log records on."""
+
+import asyncio
+import functools
+import logging
+import threading
+import weakref
+from typing import TypeVar
+
+from . import _native
+from ._types import Seconds
+
+T = TypeVar("T")
+logger = logging.getLogger("s3mq")
+_forwarding = threading.Lock()
+
+
+def forward_logs() -> None:
+    for level, text in _native.take_logs():
+        logger.log(level, text)
+
+
+@functools.cache
+def start_logging() -> None:
+    """Also forwards records while no call waits. The queue's own threads never take the GIL, so they can't."""
+
+    def forward() -> None:
+        while True:
+            _native.wait_for_logs()
+            with _forwarding:
+                forward_logs()
+
+    threading.Thread(target=forward, name="s3mq-logging", daemon=True).start()
+
+
+def end_logging() -> None:
+    """A daemon thread that writes to standard error while the interpreter ends would make it abort."""
+    _forwarding.acquire(timeout=1)
+    forward_logs()
+
+
+def wait(call: _native.Call[T], timeout: Seconds | None = None) -> T:
+    try:
+        return call.wait(timeout)
+    finally:
+        forward_logs()
+
+
+class _Waiters:
+    """The calls that an event loop waits for. All share one file descriptor."""
+
+    def __init__(self) -> None:
+        self.wakeups = _native.Wakeups()
+        self.futures: dict[int, asyncio.Future[None]] = {}
+
+    def wake(self) -> None:
+        for token in self.wakeups.take():
+            if (future := self.futures.get(token)) and not future.done():
+                future.set_result(None)
+
+
+_waiters: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, _Waiters] = weakref.WeakKeyDictionary()
+
+
+async def finish(call: _native.Call[T]) -> T:
+    """The task itself polls the call, so a cancellation can't come between a result and its return."""
+    loop, token = asyncio.get_running_loop(), id(call)
+    if (waiters := _waiters.get(loop)) is None:
+        waiters = _waiters[loop] = _Waiters()
+        loop.add_reader(waiters.wakeups.fileno(), waiters.wake)
+    try:
+        while (result := call.poll(waiters.wakeups, token)) is None:
+            waiters.futures[token] = loop.create_future()
+            await waiters.futures[token]
+        return result[0]
+    finally:
+        waiters.futures.pop(token, None)
+        call.cancel()
+        forward_logs()

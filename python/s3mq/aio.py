@@ -1,0 +1,230 @@
+"""The queue for asyncio. Its classes are those of `s3mq`, which describes them, and what waits is awaited.
+
+    queue = await s3mq.aio.Queue.open("s3://my-bucket/orders")
+    async with queue.subscribe("billing") as billing:
+        async for message in billing:
+            await handle(message)
+            message.ack()
+
+Tasks may share all objects. A `send` that is cancelled sends nothing, and a `poll` that is cancelled takes nothing.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Callable, Coroutine, Generator, Mapping
+from contextlib import suppress
+from time import monotonic
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+
+from . import _native
+from ._base import (
+    INTERRUPTED_SECONDS,
+    MAX_BATCH_MESSAGES,
+    BaseConsumer,
+    BaseProducer,
+    BaseQueue,
+    Closable,
+    Confirmation,
+    open_queue,
+)
+from ._errors import Error
+from ._native import Batch, Message
+from ._types import (
+    ArrowArray,
+    ArrowStream,
+    Bytes,
+    ConsumerOptions,
+    Position,
+    ProducerOptions,
+    QueueOptions,
+    Seconds,
+    Start,
+    Statistics,
+    SubscriptionOptions,
+)
+from ._waiting import finish
+
+if TYPE_CHECKING:
+    from typing_extensions import Self, Unpack
+
+__all__ = ["Consumer", "Opening", "Producer", "Queue", "Subscription"]
+
+# For how long calls that needn't wait may keep other tasks from running.
+_TURN_SECONDS = 0.001
+
+
+class Queue(BaseQueue):
+    """See `s3mq.Queue`. `await Queue.open(url)` makes one."""
+
+    def __init__(self, *_: object, **__: object) -> None:
+        raise TypeError("connecting waits: use `await s3mq.aio.Queue.open(url)`")
+
+    @classmethod
+    async def open(
+        cls, url: str, storage_options: Mapping[str, object] | None = None, **options: Unpack[QueueOptions]
+    ) -> Self:
+        """Connects, with the arguments of `s3mq.Queue`."""
+        return cls._of(await finish(open_queue(url, storage_options, options)))
+
+    def producer(self, **options: Unpack[ProducerOptions]) -> Opening[Producer]:
+        """See `s3mq.Queue.producer`. Use it in `async with`, or await it."""
+        return Opening(Producer, lambda: self._queue.producer(options))
+
+    def consumer(self, **options: Unpack[ConsumerOptions]) -> Opening[Consumer]:
+        """See `s3mq.Queue.consumer`. Use it in `async with`, or await it."""
+        return Opening(Consumer, lambda: self._queue.consumer(options))
+
+    def subscribe(self, name: str, **options: Unpack[SubscriptionOptions]) -> Opening[Subscription]:
+        """See `s3mq.Queue.subscribe`. Use it in `async with`, or await it."""
+        return Opening(Subscription, lambda: self._queue.subscribe(name, options))
+
+    async def subscriptions(self) -> list[str]:
+        """The names of its subscriptions."""
+        return await finish(self._queue.subscriptions())
+
+    async def statistics(self, subscription: str) -> Statistics:
+        """See `s3mq.Queue.statistics`."""
+        return await finish(self._queue.statistics(subscription))
+
+    async def seek(self, subscription: str, to: Start) -> Position:
+        """See `s3mq.Queue.seek`."""
+        return await finish(self._queue.seek(subscription, to))
+
+    async def delete_subscription(self, subscription: str) -> None:
+        """Deletes a subscription that has no consumer."""
+        await finish(self._queue.delete_subscription(subscription))
+
+
+class _Block(Closable):
+    _turn_ends = 0.0
+
+    async def _take_turns(self) -> None:
+        await asyncio.sleep(0)
+        self._turn_ends = monotonic() + _TURN_SECONDS
+
+    async def close(self) -> None:
+        """Closes it. If this is cancelled, that goes on in the background.
+
+        A subscription saves its acknowledgements, and its other consumers get the rest.
+        """
+        await finish(self._close())
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if kind is GeneratorExit or _native.is_forked():
+            # A coroutine that is garbage collected can't wait.
+            self.__del__()
+        elif kind in (asyncio.CancelledError, KeyboardInterrupt):
+            with suppress(asyncio.TimeoutError):
+                await asyncio.wait_for(finish(self._close()), INTERRUPTED_SECONDS)
+        else:
+            await self.close()
+
+
+_Opened = TypeVar("_Opened", bound=_Block)
+
+
+class Opening(Generic[_Opened]):
+    """A producer or consumer that is opened by `async with`, which also closes it, or by `await`."""
+
+    def __init__(self, kind: Callable[[Any], _Opened], start: Callable[[], _native.Call[object]]) -> None:
+        self._kind, self._start = kind, start
+
+    def __await__(self) -> Generator[Any, None, _Opened]:
+        return self._kind((yield from finish(self._start()).__await__()))
+
+    async def __aenter__(self) -> _Opened:
+        self._opened = await self
+        return self._opened
+
+    def __aexit__(self, kind: type[BaseException] | None, *_: object) -> Coroutine[Any, Any, None]:
+        return self._opened.__aexit__(kind)
+
+
+class Producer(BaseProducer, _Block):
+    """See `s3mq.Producer`."""
+
+    async def send(self, data: Bytes, key: Bytes | None = None) -> Confirmation:
+        """Returns before the commit; await the result too to wait for that. See `s3mq.Producer.send`."""
+        if monotonic() > self._turn_ends:
+            await self._take_turns()
+        commit = self._inner.try_send(data, key) or await finish(self._inner.send(data, key))
+        return Confirmation(commit, self._callbacks)
+
+    async def send_batch(self, batch: ArrowArray | ArrowStream) -> Confirmation:
+        """See `s3mq.Producer.send_batch`. If it is cancelled, the first rows may have been sent."""
+        for rows in _native.RecordBatches(batch):
+            await self._take_turns()
+            commit = await finish(self._inner.send_rows(rows))
+        return Confirmation(commit, self._callbacks)
+
+    async def flush(self) -> None:
+        """See `s3mq.Producer.flush`."""
+        await finish(self._inner.flush())
+
+    async def close(self) -> None:
+        """Commits what was sent, and then waits for the callbacks. If cancelled, it goes on in the background."""
+        call = self._close()
+        try:
+            await finish(call)
+        except Error:
+            await self._join_callbacks()
+            raise
+        await self._join_callbacks()
+
+    async def _join_callbacks(self) -> None:
+        if self._callbacks:
+            await asyncio.to_thread(self._callbacks.join)
+
+
+class Consumer(BaseConsumer, _Block):
+    """See `s3mq.Consumer`."""
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> Message:
+        if message := await self.poll():
+            return message
+        raise StopAsyncIteration
+
+    async def poll(self, timeout: Seconds | None = None) -> Message | None:
+        """The next message; None if none came in this time, or after `stop`."""
+        if monotonic() > self._turn_ends and not await self._goes_on():
+            return None
+        return self._inner.try_receive() or await finish(self._inner.receive(timeout))
+
+    async def poll_batch(
+        self, timeout: Seconds | None = None, *, max_messages: int = MAX_BATCH_MESSAGES
+    ) -> Batch | None:
+        """See `s3mq.Consumer.poll_batch`."""
+        if not await self._goes_on():
+            return None
+        return await finish(self._inner.receive_batch(timeout, max_messages))
+
+    async def batches(self, *, max_messages: int = MAX_BATCH_MESSAGES) -> AsyncIterator[Batch]:
+        """Iterates over the results of `poll_batch`, until `stop` is called."""
+        while batch := await self.poll_batch(max_messages=max_messages):
+            yield batch
+            del batch
+
+    async def _goes_on(self) -> bool:
+        """Lets other tasks run. If one of them closes it, this call ends like any that waits."""
+        was_open = self._is_open
+        await self._take_turns()
+        return self._is_open or not was_open
+
+
+class Subscription(Consumer):
+    """See `s3mq.Subscription`."""
+
+    async def flush(self) -> None:
+        """Saves all acknowledgements. They are durable when this returns."""
+        await finish(self._inner.flush())
+
+    async def statistics(self) -> Statistics:
+        """Its state. Acknowledgements count once they are saved."""
+        return await finish(self._inner.statistics())

@@ -1,0 +1,73 @@
+"""A store for tests, which need no server then.
+
+@pytest.fixture
+def queue():
+    with s3mq.testing.Store() as store:
+        yield store.queue("orders")
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from . import _native
+from ._blocking import Queue
+from ._types import QueueOptions
+from ._waiting import wait
+
+if TYPE_CHECKING:
+    from typing_extensions import Self, Unpack
+
+__all__ = ["Store"]
+
+
+class Store:
+    """An S3 server in this process, on a free loopback port, with one empty bucket in memory and random keys.
+
+    It runs until it is closed or garbage collected. `faults` is the text of a fault file of `s3mq serve`, and `model`
+    the name of a store whose latency it imitates, such as "s3-standard".
+    """
+
+    def __init__(self, bucket: str = "s3mq", *, faults: str | None = None, model: str | None = None) -> None:
+        self.bucket = bucket
+        self._store = _native.start_store(bucket, faults, model)
+
+    @property
+    def storage_options(self) -> dict[str, str]:
+        """What reaches it, for `s3mq.Queue` and for deltalake."""
+        return {
+            "endpoint_url": self._store.endpoint,
+            "access_key_id": self._store.access_key,
+            "secret_access_key": self._store.secret_key,
+            "region": "us-east-1",
+            "allow_http": "true",
+        }
+
+    @property
+    def environment(self) -> dict[str, str]:
+        """The variables that reach it, for other processes and for code that gives no `storage_options`."""
+        return {
+            "MINIO_S3_ENDPOINT": self._store.endpoint,
+            "MINIO_S3_BUCKET": self.bucket,
+            "MINIO_S3_ACCESS_KEY": self._store.access_key,
+            "MINIO_S3_SECRET_ACCESS_KEY": self._store.secret_key,
+        }
+
+    def url(self, path: str) -> str:
+        """The URL of a table in its bucket."""
+        return f"s3://{self.bucket}/{path}"
+
+    def queue(self, path: str = "queue", **options: Unpack[QueueOptions]) -> Queue:
+        """Connects to a queue in its bucket."""
+        return Queue(self.url(path), self.storage_options, **options)
+
+    def close(self) -> None:
+        """Stops it, and frees its objects."""
+        wait(self._store.close())
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        if not _native.is_forked():
+            self.close()

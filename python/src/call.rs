@@ -1,0 +1,196 @@
+//! Work that may have to wait, and the two ways for Python to wait for it.
+
+use std::io::{Read, Write};
+use std::os::fd::{AsRawFd, RawFd};
+use std::os::unix::net::UnixStream;
+use std::sync::{Arc, LazyLock};
+use std::task::{Context, Poll, Wake, Waker};
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use pyo3::IntoPyObjectExt;
+use pyo3::exceptions::PyTimeoutError;
+use pyo3::prelude::*;
+use tokio::sync::{oneshot, watch};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout};
+
+use crate::errors::{ClosedError, Error, exception};
+use crate::options::deadline;
+use crate::runtime::{Local, runtime};
+
+/// How long a thread waits before it looks for signals.
+const SLICE: Duration = Duration::from_millis(100);
+
+/// Each task that closes something has a receiver.
+static CLOSING: LazyLock<watch::Sender<()>> = LazyLock::new(Default::default);
+
+/// What a call can return.
+pub(crate) trait Value: for<'py> IntoPyObject<'py> + Send + 'static {}
+
+impl<T: for<'py> IntoPyObject<'py> + Send + 'static> Value for T {}
+
+/// A result that becomes a Python object once the GIL is there.
+type Outcome = Box<dyn FnOnce(Python<'_>) -> PyResult<Py<PyAny>> + Send>;
+
+/// Work for one caller, who runs it by `wait` or `poll`. A result exists only in that caller's hands, so an interruption
+/// loses no message.
+#[pyclass(frozen, generic, module = "s3mq._native")]
+pub(crate) struct Call(Local<Mutex<Option<Work>>>);
+
+struct Work {
+    attempt: Box<dyn Fn() -> BoxFuture<'static, Outcome> + Send>,
+    polled: Option<BoxFuture<'static, Outcome>>,
+}
+
+impl Call {
+    /// For work that is cancel safe: an attempt may be dropped, and another made.
+    pub(crate) fn repeatable<T: Value, Attempt>(attempt: impl Fn() -> Attempt + Send + 'static) -> Self
+    where
+        Attempt: Future<Output = PyResult<T>> + Send + 'static,
+    {
+        let outcome = |result: PyResult<T>| -> Outcome { Box::new(move |py| result?.into_py_any(py)) };
+        let attempt = Box::new(move || attempt().map(outcome).boxed());
+        Self(Local::new(Mutex::new(Some(Work { attempt, polled: None }))))
+    }
+
+    /// For other work. It begins at once, and ends with the call.
+    pub(crate) fn spawned<T: Value>(
+        work: impl Future<Output = Result<T, s3mq_queue::Error>> + Send + 'static,
+    ) -> PyResult<Self> {
+        let mut task = JoinSet::new();
+        task.spawn_on(work.boxed(), runtime()?.handle());
+        let task = Arc::new(tokio::sync::Mutex::new(task));
+        Ok(Self::repeatable(move || {
+            let task = task.clone();
+            async move {
+                let joined = task.lock().await.join_next().await.ok_or_else(is_over)?;
+                joined
+                    .map_err(|error| Error::new_err(format!("a defect of s3mq: {error}")))?
+                    .map_err(exception)
+            }
+        }))
+    }
+
+    /// For closing, which goes on without the call. A failure that nobody waits for is logged.
+    pub(crate) fn closing(
+        work: impl Future<Output = Result<(), s3mq_queue::Error>> + Send + 'static,
+    ) -> PyResult<Self> {
+        let ((sender, closed), running) = (oneshot::channel(), CLOSING.subscribe());
+        runtime()?.spawn(async move {
+            if let Err(Err(error)) = sender.send(work.await) {
+                tracing::error!(target: "s3mq", "closing failed: {error}");
+            }
+            drop(running);
+        });
+        let closed = closed.shared();
+        Ok(Self::repeatable(move || {
+            let has_panicked = |_| Error::new_err("a defect of s3mq: closing has panicked");
+            closed.clone().map(move |closed| closed.map_err(has_panicked)?.map_err(exception))
+        }))
+    }
+}
+
+fn is_over() -> PyErr {
+    ClosedError::new_err("the call is over")
+}
+
+#[pymethods]
+impl Call {
+    /// Blocks without the GIL. No attempt lives while signal handlers run, so they may use the same producer or consumer.
+    #[pyo3(signature = (seconds = None))]
+    fn wait(&self, py: Python<'_>, seconds: Option<&Bound<'_, PyAny>>) -> PyResult<Py<PyAny>> {
+        let (runtime, deadline) = (runtime()?, deadline(seconds)?);
+        let work = Local::new(Mutex::new(self.0.get()?.lock().take().ok_or_else(is_over)?));
+        loop {
+            let left = deadline.map_or(Duration::MAX, |deadline| deadline.duration_since(Instant::now()));
+            // A signal handler may have forked.
+            let attempt = (work.get()?.lock().attempt)();
+            match py.detach(|| runtime.block_on(async { timeout(left.min(SLICE), attempt).await })) {
+                Ok(outcome) => return outcome(py),
+                Err(_) if left <= SLICE => {
+                    return Err(PyTimeoutError::new_err("it goes on in the background"));
+                }
+                Err(_) => py.check_signals()?,
+            }
+        }
+    }
+
+    /// Returns the result in a tuple, or `None`: then `wakeups` gets `token` when it is worth polling again.
+    fn poll(&self, py: Python<'_>, wakeups: &Wakeups, token: usize) -> PyResult<Option<(Py<PyAny>,)>> {
+        let (runtime, work) = (runtime()?, self.0.get()?);
+        let waker = Waker::from(Arc::new(Wakeup { queue: wakeups.0.clone(), token }));
+        let polled = py.detach(|| {
+            let (_entered, mut work) = (runtime.enter(), work.lock());
+            let Work { attempt, polled } = work.as_mut().ok_or_else(is_over)?;
+            let polled = polled.get_or_insert_with(attempt).poll_unpin(&mut Context::from_waker(&waker));
+            work.take_if(|_| polled.is_ready());
+            PyResult::Ok(polled)
+        })?;
+        match polled {
+            Poll::Ready(outcome) => Ok(Some((outcome(py)?,))),
+            Poll::Pending => Ok(None),
+        }
+    }
+
+    /// Ends it now. A traceback may keep the object alive.
+    fn cancel(&self) {
+        drop(self.0.get().map(|work| work.lock().take()));
+    }
+}
+
+/// Ends when all that is being closed is closed.
+#[pyfunction]
+pub(crate) fn closed_all() -> Call {
+    Call::repeatable(|| CLOSING.closed().map(Ok))
+}
+
+/// The tokens of the calls that an event loop should poll again. Its file is readable while there are any.
+#[pyclass(frozen, module = "s3mq._native")]
+pub(crate) struct Wakeups(Arc<WakeupQueue>);
+
+struct WakeupQueue {
+    tokens: Mutex<Vec<usize>>,
+    reader: UnixStream,
+    writer: UnixStream,
+}
+
+struct Wakeup {
+    queue: Arc<WakeupQueue>,
+    token: usize,
+}
+
+impl Wake for Wakeup {
+    fn wake(self: Arc<Self>) {
+        let mut tokens = self.queue.tokens.lock();
+        if tokens.is_empty() {
+            // The socket holds at most this byte, and its other end is open.
+            let _ = (&self.queue.writer).write_all(&[0]);
+        }
+        tokens.push(self.token);
+    }
+}
+
+#[pymethods]
+impl Wakeups {
+    #[new]
+    fn new() -> PyResult<Self> {
+        let (reader, writer) = UnixStream::pair()?;
+        Ok(Self(Arc::new(WakeupQueue { tokens: Mutex::default(), reader, writer })))
+    }
+
+    fn fileno(&self) -> RawFd {
+        self.0.reader.as_raw_fd()
+    }
+
+    fn take(&self) -> PyResult<Vec<usize>> {
+        runtime()?;
+        let mut tokens = self.0.tokens.lock();
+        if !tokens.is_empty() {
+            (&self.0.reader).read_exact(&mut [0])?;
+        }
+        Ok(std::mem::take(&mut tokens))
+    }
+}

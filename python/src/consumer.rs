@@ -1,0 +1,189 @@
+//! Receiving, with a subscription or without.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use futures::FutureExt;
+use futures::future::{BoxFuture, OptionFuture};
+use pyo3::prelude::*;
+use s3mq_queue::{Error, MessageBatch, QueueConsumer, QueueSubscription, SubscriptionControl};
+use tokio::time::{Instant, sleep_until};
+use tokio_util::sync::CancellationToken;
+
+use crate::call::{Call, Value};
+use crate::errors::{ClosedError, InvalidError, exception};
+use crate::message::{Batch, Message, Position};
+use crate::options::{Argument, deadline};
+use crate::runtime::{Local, runtime};
+
+pub(crate) enum Source {
+    All(Box<QueueConsumer>),
+    Subscription(Box<QueueSubscription>),
+}
+
+impl Source {
+    async fn receive(&mut self) -> Result<s3mq_queue::Message, Error> {
+        match self {
+            Self::All(consumer) => consumer.receive().await,
+            Self::Subscription(subscription) => subscription.receive().await,
+        }
+    }
+
+    async fn receive_batch(&mut self, max: usize) -> Result<MessageBatch, Error> {
+        match self {
+            Self::All(consumer) => consumer.receive_batch(max).await,
+            Self::Subscription(subscription) => subscription.receive_batch(max).await,
+        }
+    }
+}
+
+/// Whether a consumer is closed. Its messages share it.
+#[derive(Clone, Default)]
+pub(crate) struct Closed(Arc<AtomicBool>);
+
+impl Closed {
+    pub(crate) fn get(&self) -> bool {
+        self.0.load(Relaxed)
+    }
+}
+
+#[pyclass(frozen, module = "s3mq._native")]
+pub(crate) struct Consumer(Local<Arc<Shared>>);
+
+struct Shared {
+    /// Threads and tasks take turns at it. `None` once it is closed.
+    source: tokio::sync::Mutex<Option<Source>>,
+    control: Option<SubscriptionControl>,
+    stopped: CancellationToken,
+    closed: Closed,
+}
+
+impl Consumer {
+    pub(crate) fn new(source: Source) -> Self {
+        let control = match &source {
+            Source::All(_) => None,
+            Source::Subscription(subscription) => Some(subscription.control()),
+        };
+        let (source, (stopped, closed)) = (Some(source).into(), Default::default());
+        Self(Local::new(Arc::new(Shared { source, control, stopped, closed })))
+    }
+
+    fn open(&self) -> PyResult<&Arc<Shared>> {
+        let shared = self.0.get()?;
+        if shared.closed.get() { Err(ClosedError::new_err("the consumer is closed")) } else { Ok(shared) }
+    }
+
+    fn control(&self) -> PyResult<SubscriptionControl> {
+        self.open()?.control.clone().ok_or_else(|| InvalidError::new_err("the consumer has no subscription"))
+    }
+
+    /// Receives by `take`. The result is `None` once the timeout is over or the consumer is stopped.
+    fn receiving<T: Value>(
+        &self,
+        timeout: Option<&Bound<'_, PyAny>>,
+        take: impl Fn(&mut Source, Closed) -> BoxFuture<'_, Result<T, Error>> + Copy + Send + Sync + 'static,
+    ) -> PyResult<Call> {
+        let (shared, deadline) = (self.open()?.clone(), deadline(timeout)?);
+        Ok(Call::repeatable(move || {
+            let shared = shared.clone();
+            async move {
+                let taken = async {
+                    let mut source = shared.source.lock().await;
+                    Some(take(source.as_mut()?, shared.closed.clone()).await)
+                };
+                // A timer takes a millisecond even if its time has come.
+                let until = async |deadline| {
+                    if Instant::now() < deadline {
+                        sleep_until(deadline).await;
+                    }
+                };
+                tokio::select! {
+                    biased;
+                    () = shared.stopped.cancelled() => Ok(None),
+                    taken = taken => taken.transpose().map_err(exception),
+                    Some(()) = OptionFuture::from(deadline.map(until)) => Ok(None),
+                }
+            }
+        }))
+    }
+}
+
+#[pymethods]
+impl Consumer {
+    /// Returns `None` if it would have to wait, or is stopped.
+    fn try_receive(&self) -> PyResult<Option<Message>> {
+        let (shared, _entered) = (self.open()?, runtime()?.enter());
+        let mut source = shared.source.try_lock().ok().filter(|_| !shared.stopped.is_cancelled());
+        let received = source.as_mut().and_then(|source| source.as_mut()?.receive().now_or_never());
+        let message = received.transpose().map_err(exception)?;
+        Ok(message.map(|message| Message::new(message, shared.closed.clone())))
+    }
+
+    fn receive(&self, timeout: Option<&Bound<'_, PyAny>>) -> PyResult<Call> {
+        self.receiving(timeout, |source, closed| {
+            async { Ok(Message::new(source.receive().await?, closed)) }.boxed()
+        })
+    }
+
+    fn receive_batch(
+        &self,
+        timeout: Option<&Bound<'_, PyAny>>,
+        max_messages: &Bound<'_, PyAny>,
+    ) -> PyResult<Call> {
+        let max: usize = Argument { name: "max_messages", value: max_messages }.integer()?;
+        if max == 0 {
+            return Err(InvalidError::new_err("max_messages must be at least 1"));
+        }
+        self.receiving(timeout, move |source, closed| {
+            async move { Ok(Batch::new(source.receive_batch(max).await?, closed)) }.boxed()
+        })
+    }
+
+    fn flush(&self) -> PyResult<Call> {
+        let control = self.control()?;
+        Call::spawned(async move { control.flush().await })
+    }
+
+    fn statistics(&self) -> PyResult<Call> {
+        let control = self.control()?;
+        Call::spawned(async move { control.statistics().await.map(Statistics) })
+    }
+
+    fn stop(&self) -> PyResult<()> {
+        self.0.get().map(|shared| shared.stopped.cancel())
+    }
+
+    fn is_stopped(&self) -> PyResult<bool> {
+        Ok(self.0.get()?.stopped.is_cancelled())
+    }
+
+    fn close(&self) -> PyResult<Call> {
+        let shared = self.0.get()?.clone();
+        shared.closed.0.store(true, Relaxed);
+        shared.stopped.cancel();
+        Call::closing(async move {
+            // Held to the end, so that a second call waits for the first.
+            let mut source = shared.source.lock().await;
+            match source.take() {
+                Some(Source::Subscription(subscription)) => subscription.close().await,
+                _ => Ok(()),
+            }
+        })
+    }
+}
+
+/// Becomes an `s3mq.Statistics`.
+pub(crate) struct Statistics(pub s3mq_queue::Statistics);
+
+impl<'py> IntoPyObject<'py> for Statistics {
+    type Target = PyAny;
+    type Output = Bound<'py, PyAny>;
+    type Error = PyErr;
+
+    fn into_pyobject(self, py: Python<'py>) -> PyResult<Self::Output> {
+        let Self(of) = self;
+        let (kind, until) = (of.subscription_type.to_string(), Position(of.acknowledged_until));
+        let fields = (kind, of.backlog, of.unacknowledged, until, of.versions_behind, of.consumers);
+        py.import("s3mq._types")?.call_method1("Statistics", fields)
+    }
+}

@@ -1,0 +1,42 @@
+//! `s3mq._native`: the front door of `s3mq-queue` for the Python code in `python/s3mq`, whose `_native.pyi` describes it.
+//!
+//! The queue runs on threads of its own, which never take the GIL. So leases are renewed and batches committed whatever
+//! Python does, and the interpreter can end at any time. A method that may have to wait returns a [`call::Call`], which
+//! Python drives from a thread or an event loop. `try_send` and `try_receive` spare most messages even that.
+
+mod arrow;
+mod call;
+mod consumer;
+mod errors;
+mod logs;
+mod message;
+mod options;
+mod producer;
+mod queue;
+mod runtime;
+mod store;
+
+#[pyo3::pymodule]
+mod _native {
+    #[pymodule_export]
+    use super::{
+        arrow::{RecordBatches, Rows},
+        call::{Call, Wakeups, closed_all},
+        consumer::Consumer,
+        logs::{take_logs, wait_for_logs},
+        message::{Batch, Message},
+        producer::{Commit, Producer},
+        queue::{Queue, open_queue},
+        runtime::is_forked,
+        store::{Store, start_store},
+    };
+
+    #[pymodule_export]
+    const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+    #[pymodule_init]
+    fn init() {
+        super::errors::name_options();
+        super::logs::collect();
+    }
+}

@@ -1,0 +1,207 @@
+//! Received messages. Users get these two classes as they are, so their comments are docstrings.
+
+use std::time::SystemTime;
+
+use pyo3::prelude::*;
+use pyo3::sync::PyOnceLock;
+use pyo3::types::{PyCapsule, PyType};
+use s3mq_queue::{MessageBatch, Receipt};
+
+use crate::arrow::Columns;
+use crate::consumer::Closed;
+use crate::errors::ClosedError;
+use crate::runtime::Local;
+
+/// Becomes an `s3mq.Position`.
+pub(crate) struct Position(pub s3mq_queue::Position);
+
+impl<'py> IntoPyObject<'py> for Position {
+    type Target = PyAny;
+    type Output = Bound<'py, PyAny>;
+    type Error = PyErr;
+
+    fn into_pyobject(self, py: Python<'py>) -> PyResult<Self::Output> {
+        static CLASS: PyOnceLock<Py<PyType>> = PyOnceLock::new();
+        CLASS.import(py, "s3mq._types", "Position")?.call1((self.0.version, self.0.file, self.0.message))
+    }
+}
+
+/// Refuses an acknowledgement that would have no effect.
+fn ack(receipt: &Receipt, closed: &Closed) -> PyResult<()> {
+    if closed.get() && receipt.is_open() {
+        return Err(ClosedError::new_err(
+            "the subscription is closed, and delivers this again; ack before that",
+        ));
+    }
+    receipt.ack();
+    Ok(())
+}
+
+/// A message. One of a subscription that is garbage collected before `ack` counts as refused.
+#[pyclass(frozen, module = "s3mq")]
+pub(crate) struct Message {
+    message: Local<s3mq_queue::Message>,
+    closed: Closed,
+}
+
+impl Message {
+    pub(crate) fn new(message: s3mq_queue::Message, closed: Closed) -> Self {
+        Self { message: Local::new(message), closed }
+    }
+}
+
+#[pymethods]
+impl Message {
+    /// Its content.
+    #[getter]
+    fn data(&self) -> &[u8] {
+        self.message.read().data()
+    }
+
+    /// Its key, or None.
+    #[getter]
+    fn key(&self) -> Option<&str> {
+        self.message.read().key()
+    }
+
+    /// Its place in the table, which is the same in every delivery.
+    #[getter]
+    fn position(&self) -> Position {
+        Position(self.message.read().position())
+    }
+
+    /// When it was committed, by its writer's clock; None if the log doesn't say.
+    #[getter]
+    fn commit_time(&self) -> Option<SystemTime> {
+        self.message.read().commit_time()
+    }
+
+    /// How often its subscription delivered it before. After a crash, one delivery may be missing.
+    #[getter]
+    fn redeliveries(&self) -> u32 {
+        self.message.read().redeliveries()
+    }
+
+    /// A fencing token, which grows when another consumer of its subscription takes over.
+    #[getter]
+    fn generation(&self) -> u64 {
+        self.message.read().generation()
+    }
+
+    /// Acknowledges it, without waiting. That is durable after the subscription's next `ack_interval`, `flush` or `close`.
+    ///
+    /// Only the first `ack` or `nack` counts, and none without a subscription. Raises ClosedError if it comes too late.
+    fn ack(&self) -> PyResult<()> {
+        ack(self.message.get()?.receipt(), &self.closed)
+    }
+
+    /// Refuses it: it is delivered again after the subscription's `nack_delay`, or to the next consumer.
+    fn nack(&self) -> PyResult<()> {
+        self.message.get().map(s3mq_queue::Message::nack)
+    }
+
+    fn __repr__(&self, py: Python<'_>) -> PyResult<String> {
+        let (key, position) = (self.key().into_pyobject(py)?, self.position().into_pyobject(py)?);
+        Ok(format!("<s3mq.Message of {} bytes, key={key:?}, at {position:?}>", self.data().len()))
+    }
+}
+
+/// One or more messages of a data file, which are acknowledged together.
+///
+/// It has Arrow's PyCapsule interface, with the columns `key` and `data`: `pyarrow.record_batch(batch)` and
+/// `polars.DataFrame(batch)` take it without a copy.
+#[pyclass(frozen, module = "s3mq")]
+pub(crate) struct Batch {
+    columns: Columns,
+    position: s3mq_queue::Position,
+    /// When the messages were committed, by their writer's clock; None if the log doesn't say.
+    #[pyo3(get)]
+    commit_time: Option<SystemTime>,
+    /// How often their subscription delivered them before.
+    #[pyo3(get)]
+    redeliveries: u32,
+    /// A fencing token; see `Message.generation`.
+    #[pyo3(get)]
+    generation: u64,
+    receipt: Local<Receipt>,
+    closed: Closed,
+}
+
+impl Batch {
+    /// Copies the messages, so that a batch that Python keeps takes no room from later ones.
+    pub(crate) fn new(batch: MessageBatch, closed: Closed) -> Self {
+        Self {
+            columns: Columns::of(&batch),
+            position: batch.position(),
+            commit_time: batch.commit_time(),
+            redeliveries: batch.redeliveries(),
+            generation: batch.generation(),
+            receipt: Local::new(batch.into_receipt()),
+            closed,
+        }
+    }
+}
+
+#[pymethods]
+impl Batch {
+    /// A new list with the content of each message.
+    #[getter]
+    fn data(&self) -> Vec<&[u8]> {
+        self.columns.data.iter().flatten().collect()
+    }
+
+    /// A new list with the key of each message.
+    #[getter]
+    fn key(&self) -> Vec<Option<&str>> {
+        self.columns.keys.iter().collect()
+    }
+
+    /// The place of the first message in the table.
+    #[getter]
+    fn position(&self) -> Position {
+        Position(self.position)
+    }
+
+    /// Acknowledges all of them; see `Message.ack`.
+    fn ack(&self) -> PyResult<()> {
+        ack(self.receipt.get()?, &self.closed)
+    }
+
+    /// Refuses all of them; see `Message.nack`.
+    fn nack(&self) -> PyResult<()> {
+        self.receipt.get().map(Receipt::nack)
+    }
+
+    fn __len__(&self) -> usize {
+        self.columns.data.iter().len()
+    }
+
+    #[pyo3(signature = (requested_schema = None))]
+    fn __arrow_c_array__<'py>(
+        &self,
+        py: Python<'py>,
+        requested_schema: Option<Bound<'py, PyAny>>,
+    ) -> PyResult<(Bound<'py, PyCapsule>, Bound<'py, PyCapsule>)> {
+        // The interface lets the caller cast.
+        drop(requested_schema);
+        self.columns.export_array(py)
+    }
+
+    #[pyo3(signature = (requested_schema = None))]
+    fn __arrow_c_stream__<'py>(
+        &self,
+        py: Python<'py>,
+        requested_schema: Option<Bound<'py, PyAny>>,
+    ) -> PyResult<Bound<'py, PyCapsule>> {
+        drop(requested_schema);
+        self.columns.export_stream(py)
+    }
+
+    fn __repr__(&self, py: Python<'_>) -> PyResult<String> {
+        Ok(format!(
+            "<s3mq.Batch of {} messages, at {:?}>",
+            self.__len__(),
+            self.position().into_pyobject(py)?
+        ))
+    }
+}

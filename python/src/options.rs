@@ -1,0 +1,168 @@
+//! Keyword arguments for the queue's builders, which have the defaults and the limits.
+
+use std::time::Duration;
+
+use pyo3::exceptions::PyTypeError;
+use pyo3::prelude::*;
+use pyo3::types::{PyBool, PyDateTime, PyDelta, PyDict, PyInt, PyString};
+use s3mq_queue::{ConsumerBuilder, ProducerBuilder, QueueBuilder, StartAt, SubscriptionBuilder};
+use serde::de::{DeserializeOwned, IntoDeserializer};
+use tokio::time::Instant;
+
+use crate::errors::InvalidError;
+
+/// A keyword argument.
+pub(crate) struct Argument<'a, 'py> {
+    pub name: &'a str,
+    pub value: &'a Bound<'py, PyAny>,
+}
+
+impl Argument<'_, '_> {
+    pub(crate) fn wrong_type(&self, wanted: &str) -> PyErr {
+        let given = self.value.get_type().name().map(|name| name.to_string()).unwrap_or_default();
+        PyTypeError::new_err(format!("{} must be {wanted}, not {given}", self.name))
+    }
+
+    fn invalid(&self, problem: impl std::fmt::Display) -> PyErr {
+        InvalidError::new_err(format!("{} is {:?}; {problem}", self.name, self.value))
+    }
+
+    fn switch(&self) -> PyResult<bool> {
+        self.value.extract().map_err(|_| self.wrong_type("True or False"))
+    }
+
+    pub(crate) fn integer<T: TryFrom<i128>>(&self) -> PyResult<T> {
+        let number = self.value.extract::<i128>().ok().filter(|_| !self.value.is_instance_of::<PyBool>());
+        T::try_from(number.ok_or_else(|| self.wrong_type("an int"))?)
+            .map_err(|_| self.invalid("that is out of range"))
+    }
+
+    fn seconds(&self) -> PyResult<f64> {
+        if self.value.is_instance_of::<PyDelta>() {
+            return self.value.call_method0("total_seconds")?.extract();
+        }
+        let seconds = self.value.extract().ok().filter(|_| !self.value.is_instance_of::<PyBool>());
+        seconds.ok_or_else(|| self.wrong_type("seconds or a timedelta"))
+    }
+
+    fn duration(&self) -> PyResult<Duration> {
+        Duration::try_from_secs_f64(self.seconds()?)
+            .map_err(|_| self.invalid("give a finite time of 0 s or more"))
+    }
+
+    /// A variant of an enum, by its name in results.
+    fn choice<T: DeserializeOwned>(&self) -> PyResult<T> {
+        let name: &str = self.value.extract().map_err(|_| self.wrong_type("a str"))?;
+        T::deserialize(name.into_deserializer()).map_err(|error: serde::de::value::Error| self.invalid(error))
+    }
+
+    pub(crate) fn start(&self) -> PyResult<StartAt> {
+        let value = self.value;
+        if let Ok(text) = value.cast::<PyString>() {
+            text.to_str()?.parse().map_err(|error| InvalidError::new_err(format!("{}: {error}", self.name)))
+        } else if value.is_instance_of::<PyInt>() {
+            self.integer().map(StartAt::Version)
+        } else if value.is_instance_of::<PyDelta>() {
+            self.duration().map(StartAt::Age)
+        } else if !value.is_instance_of::<PyDateTime>() {
+            Err(self.wrong_type("a str, a version (int), a datetime or a timedelta"))
+        } else if value.call_method0("utcoffset")?.is_none() {
+            Err(self.invalid("give it a time zone, with astimezone() for the local one"))
+        } else {
+            let seconds: f64 = value.call_method0("timestamp")?.extract()?;
+            let since_1970 = Duration::from_micros((seconds * 1e6).round() as u64);
+            Ok(StartAt::Time(std::time::UNIX_EPOCH + since_1970))
+        }
+    }
+
+    fn unknown(&self) -> PyErr {
+        PyTypeError::new_err(format!("unexpected keyword argument {:?}", self.name))
+    }
+}
+
+/// When a timeout ends; `None` for never.
+pub(crate) fn deadline(timeout: Option<&Bound<'_, PyAny>>) -> PyResult<Option<Instant>> {
+    let Some(timeout) = timeout.map(|value| Argument { name: "timeout", value }) else { return Ok(None) };
+    // Timers overflow with far longer ones.
+    if timeout.seconds()? > 1e9 {
+        return Ok(None);
+    }
+    Ok(Some(Instant::now() + timeout.duration()?))
+}
+
+/// Sets all arguments that aren't `None`.
+pub(crate) fn apply<Builder>(
+    builder: Builder,
+    arguments: &Bound<'_, PyDict>,
+    set: fn(Builder, &Argument<'_, '_>) -> PyResult<Builder>,
+) -> PyResult<Builder> {
+    let mut given = arguments.iter().filter(|(_, value)| !value.is_none());
+    given.try_fold(builder, |builder, (name, value)| {
+        set(builder, &Argument { name: name.extract()?, value: &value })
+    })
+}
+
+pub(crate) fn of_queue(builder: QueueBuilder, argument: &Argument<'_, '_>) -> PyResult<QueueBuilder> {
+    Ok(match argument.name {
+        "request_timeout" => builder.request_timeout(argument.duration()?),
+        "retry_timeout" => builder.retry_timeout(argument.duration()?),
+        "stall_timeout" => builder.stall_timeout(argument.duration()?),
+        "hedging" => builder.hedging(argument.switch()?),
+        "notifications" => builder.notifications(argument.switch()?),
+        _ => return Err(argument.unknown()),
+    })
+}
+
+pub(crate) fn of_producer(
+    builder: ProducerBuilder,
+    argument: &Argument<'_, '_>,
+) -> PyResult<ProducerBuilder> {
+    Ok(match argument.name {
+        "commit_interval" => builder.commit_interval(argument.duration()?),
+        "group_commit" => builder.group_commit(argument.switch()?),
+        "retention" => builder.retention(argument.duration()?),
+        "keep_unacknowledged" => builder.keep_unacknowledged(argument.switch()?),
+        "keys" => builder.keys(argument.switch()?),
+        "max_batch_bytes" => builder.max_batch_bytes(argument.integer()?),
+        "compression" => builder.compression(argument.choice()?),
+        "encoding" => builder.encoding(argument.choice()?),
+        "checkpoint_interval" => builder.checkpoint_interval(argument.integer()?),
+        "id" => builder.id(argument.integer()?),
+        "append_to_existing" => builder.append_to_existing(argument.switch()?),
+        _ => return Err(argument.unknown()),
+    })
+}
+
+pub(crate) fn of_consumer(
+    builder: ConsumerBuilder,
+    argument: &Argument<'_, '_>,
+) -> PyResult<ConsumerBuilder> {
+    Ok(match argument.name {
+        "start" => builder.start(argument.start()?),
+        "commit_interval" => builder.commit_interval(argument.duration()?),
+        "poll_interval" => builder.poll_interval(argument.duration()?),
+        "max_inflight_bytes" => builder.max_inflight_bytes(argument.integer()?),
+        "ignore_removes" => builder.ignore_removes(argument.switch()?),
+        _ => return Err(argument.unknown()),
+    })
+}
+
+pub(crate) fn of_subscription(
+    builder: SubscriptionBuilder,
+    argument: &Argument<'_, '_>,
+) -> PyResult<SubscriptionBuilder> {
+    Ok(match argument.name {
+        "type" => builder.subscription_type(argument.choice()?),
+        "nack_delay" => builder.nack_delay(argument.duration()?),
+        "ack_timeout" => builder.ack_timeout(argument.duration()?),
+        "max_redeliveries" => builder.max_redeliveries(argument.integer()?),
+        "ack_interval" => builder.ack_interval(argument.duration()?),
+        "lease" => builder.lease(argument.duration()?),
+        "start" => builder.start(argument.start()?),
+        "commit_interval" => builder.commit_interval(argument.duration()?),
+        "poll_interval" => builder.poll_interval(argument.duration()?),
+        "max_inflight_bytes" => builder.max_inflight_bytes(argument.integer()?),
+        "ignore_removes" => builder.ignore_removes(argument.switch()?),
+        _ => return Err(argument.unknown()),
+    })
+}

@@ -1,0 +1,133 @@
+//! Sending.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+use futures::FutureExt;
+use pyo3::prelude::*;
+use pyo3::types::{PyByteArray, PyBytes, PyMemoryView, PyString};
+use s3mq_queue::{Confirmation, QueueProducer};
+
+use crate::arrow::Rows;
+use crate::call::Call;
+use crate::errors::{InvalidError, exception};
+use crate::options::Argument;
+use crate::runtime::Local;
+
+#[pyclass(frozen, module = "s3mq._native")]
+pub(crate) struct Producer(Local<Arc<QueueProducer>>);
+
+impl Producer {
+    pub(crate) fn new(producer: QueueProducer) -> Self {
+        Self(Local::new(Arc::new(producer)))
+    }
+}
+
+/// The content of a `str` as UTF-8, or of bytes.
+fn bytes<'a>(name: &str, value: &'a Bound<'_, PyAny>) -> PyResult<Cow<'a, [u8]>> {
+    if let Ok(bytes) = value.cast::<PyBytes>() {
+        Ok(bytes.as_bytes().into())
+    } else if let Ok(text) = value.cast::<PyString>() {
+        Ok(text.to_str()?.as_bytes().into())
+    } else if value.is_instance_of::<PyByteArray>() || value.is_instance_of::<PyMemoryView>() {
+        Ok(PyByteArray::from(value)?.to_vec().into())
+    } else {
+        Err(Argument { name, value }.wrong_type("bytes or a str"))
+    }
+}
+
+fn text<'a>(key: &'a Bound<'_, PyAny>) -> PyResult<Cow<'a, str>> {
+    if let Ok(text) = key.cast::<PyString>() {
+        return Ok(text.to_str()?.into());
+    }
+    let text = String::from_utf8(bytes("key", key)?.into_owned());
+    Ok(text
+        .map_err(|_| InvalidError::new_err("a key must be UTF-8; encode other bytes, as by hex()"))?
+        .into())
+}
+
+#[pymethods]
+impl Producer {
+    /// Returns `None`, and sends nothing, if it would have to wait.
+    fn try_send(&self, data: &Bound<'_, PyAny>, key: Option<&Bound<'_, PyAny>>) -> PyResult<Option<Commit>> {
+        let (data, key) = (bytes("data", data)?, key.map(text).transpose()?);
+        let sent = self.0.get()?.send_all([(key.as_deref(), &*data)]).now_or_never();
+        sent.map(Commit::of).transpose()
+    }
+
+    fn send(&self, data: &Bound<'_, PyAny>, key: Option<&Bound<'_, PyAny>>) -> PyResult<Call> {
+        let (data, key) =
+            (bytes("data", data)?.into_owned(), key.map(text).transpose()?.map(Cow::into_owned));
+        let sending = Arc::new((self.0.get()?.clone(), key, data));
+        Ok(Call::repeatable(move || {
+            let sending = sending.clone();
+            async move {
+                let (producer, key, data) = &*sending;
+                Commit::of(producer.send_all([(key.as_deref(), &data[..])]).await)
+            }
+        }))
+    }
+
+    fn send_rows(&self, rows: &Rows) -> PyResult<Call> {
+        let sending = Arc::new((self.0.get()?.clone(), rows.clone(), AtomicUsize::new(0)));
+        Ok(Call::repeatable(move || {
+            let sending = sending.clone();
+            async move {
+                let (producer, rows, sent) = &*sending;
+                loop {
+                    let rest = rows.starting_at(sent.load(Relaxed));
+                    let (count, confirmation) = producer.send_some(rest).await.map_err(exception)?;
+                    if sent.fetch_add(count, Relaxed) + count == rows.len() {
+                        return Commit::of(Ok(confirmation));
+                    }
+                }
+            }
+        }))
+    }
+
+    fn flush(&self) -> PyResult<Call> {
+        let producer = self.0.get()?.clone();
+        // A second attempt would also wait for what other threads have sent since.
+        Call::spawned(async move { producer.flush().await })
+    }
+
+    fn close(&self) -> PyResult<Call> {
+        let producer = self.0.get()?.clone();
+        // No message is taken once this returns.
+        let _ = producer.close().now_or_never();
+        Call::closing(async move { producer.close().await })
+    }
+
+    fn committed(&self) -> PyResult<u64> {
+        Ok(self.0.get()?.committed_messages())
+    }
+
+    fn pending(&self) -> PyResult<u64> {
+        Ok(self.0.get()?.pending_messages())
+    }
+}
+
+/// The commit of a message.
+#[pyclass(frozen, module = "s3mq._native")]
+pub(crate) struct Commit(Local<Confirmation>);
+
+impl Commit {
+    fn of(sent: Result<Confirmation, s3mq_queue::Error>) -> PyResult<Self> {
+        sent.map(Local::new).map(Self).map_err(exception)
+    }
+}
+
+#[pymethods]
+impl Commit {
+    /// Whether it is made, or has failed.
+    fn is_done(&self) -> PyResult<bool> {
+        let confirmation = self.0.get()?;
+        Ok(confirmation.is_committed() || confirmation.clone().into_future().now_or_never().is_some())
+    }
+
+    fn outcome(&self) -> PyResult<Call> {
+        let confirmation = self.0.get()?.clone();
+        Ok(Call::repeatable(move || confirmation.clone().into_future().map(|made| made.map_err(exception))))
+    }
+}

@@ -1,0 +1,85 @@
+//! A queue, and what it opens.
+
+use std::collections::BTreeMap;
+
+use pyo3::prelude::*;
+use pyo3::types::PyDict;
+
+use crate::call::{Call, Value};
+use crate::consumer::{Consumer, Source, Statistics};
+use crate::errors::exception;
+use crate::message::Position;
+use crate::options::{self, Argument, apply};
+use crate::producer::Producer;
+use crate::runtime::Local;
+
+#[pyclass(frozen, module = "s3mq._native")]
+pub(crate) struct Queue(Local<s3mq_queue::Queue>);
+
+#[pyfunction]
+pub(crate) fn open_queue(
+    url: &str,
+    storage_options: Vec<(String, String)>,
+    arguments: &Bound<'_, PyDict>,
+) -> PyResult<Call> {
+    let builder =
+        apply(s3mq_queue::Queue::builder(url).options(storage_options), arguments, options::of_queue)?;
+    Call::spawned(async { Ok(Queue(Local::new(builder.open().await?))) })
+}
+
+impl Queue {
+    fn call<T: Value, Work>(&self, work: impl FnOnce(s3mq_queue::Queue) -> Work) -> PyResult<Call>
+    where
+        Work: Future<Output = Result<T, s3mq_queue::Error>> + Send + 'static,
+    {
+        Call::spawned(work(self.0.get()?.clone()))
+    }
+}
+
+#[pymethods]
+impl Queue {
+    fn url(&self) -> String {
+        self.0.read().url()
+    }
+
+    fn producer(&self, arguments: &Bound<'_, PyDict>) -> PyResult<Call> {
+        let builder = apply(self.0.get()?.producer(), arguments, options::of_producer)?;
+        Call::spawned(async { builder.open().await.map(Producer::new) })
+    }
+
+    fn consumer(&self, arguments: &Bound<'_, PyDict>) -> PyResult<Call> {
+        let builder = apply(self.0.get()?.consumer(), arguments, options::of_consumer)?;
+        Call::spawned(async { Ok(Consumer::new(Source::All(builder.open().await?.into()))) })
+    }
+
+    fn subscribe(&self, name: &str, arguments: &Bound<'_, PyDict>) -> PyResult<Call> {
+        let builder = apply(self.0.get()?.subscription(name), arguments, options::of_subscription)?;
+        Call::spawned(async { Ok(Consumer::new(Source::Subscription(builder.open().await?.into()))) })
+    }
+
+    fn dead_letters(&self) -> PyResult<Self> {
+        Ok(Self(Local::new(self.0.get()?.dead_letters().map_err(exception)?)))
+    }
+
+    fn subscriptions(&self) -> PyResult<Call> {
+        self.call(|queue| async move { queue.subscriptions().await })
+    }
+
+    fn statistics(&self, name: String) -> PyResult<Call> {
+        self.call(|queue| async move { queue.statistics(&name).await.map(Statistics) })
+    }
+
+    fn seek(&self, name: String, to: &Bound<'_, PyAny>) -> PyResult<Call> {
+        let to = Argument { name: "to", value: to }.start()?;
+        self.call(|queue| async move { queue.seek(&name, to).await.map(Position) })
+    }
+
+    fn delete_subscription(&self, name: String) -> PyResult<Call> {
+        self.call(|queue| async move { queue.delete_subscription(&name).await })
+    }
+
+    fn requests(&self) -> PyResult<BTreeMap<String, u64>> {
+        let name = |purpose| serde_json::json!(purpose).as_str().unwrap_or_default().to_owned();
+        Ok(self.0.get()?.requests().rows.iter().map(|row| (name(row.purpose), row.attempts)).collect())
+    }
+}
