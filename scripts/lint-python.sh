@@ -3,7 +3,12 @@
 #
 # usage: scripts/lint-python.sh VIRTUAL_ENVIRONMENT
 set -euo pipefail
-python=$(scripts/python-env.sh "${1:?usage: lint-python.sh VIRTUAL_ENVIRONMENT}" mypy==2.5.0 ruff==0.17.8)
+python=$(scripts/python-env.sh "${1:?usage: lint-python.sh VIRTUAL_ENVIRONMENT}" mypy==2.5.0 ruff==0.17.8 \
+  --requirement python/tests/requirements.txt)
 "$python" -m ruff check --no-cache
-"$python" -m ruff check --show-files | grep '\.py$' | tr '\n' '\0' |
-  xargs -0 "$python" -m mypy --strict --follow-imports=skip --cache-dir=/dev/null
+files=$("$python" -m ruff check --show-files | grep '\.pyi\?$')
+mypy() { tr '\n' '\0' | xargs -0 "$python" -m mypy --strict --cache-dir=/dev/null "$@"; }
+# The package, and the files that use it.
+package="^$(pwd -P)/\(python/\|examples/\|scripts/benchmarks/python_roles\)"
+grep -v "$package" <<< "$files" | mypy --follow-imports=skip
+grep "$package" <<< "$files" | mypy --disable-error-code=import-untyped

@@ -25,6 +25,8 @@ step scripts/with-minio.sh --nodes 4 "$python" scripts/cluster_soak.py
 step "$python" scripts/capacity_check.py
 step "$python" scripts/compare_check.py
 step "$python" scripts/code_cost.py --batches 40
+step scripts/wheel.sh target/wheels
+step env S3MQ_KILLS=50 S3MQ_SEED="$seed" scripts/test-python.sh target/wheels/*.whl -k killed
 step scripts/semver.sh
 step cargo test --release --features kafka --lib kafka::
 step cargo clippy --release -p s3mq-hot -p s3mq-code-cost --all-targets -- -D warnings

@@ -1,0 +1,93 @@
+"""The tests run against the installed package: scripts/test-python.sh."""
+
+import os
+import subprocess
+import sys
+import sysconfig
+import textwrap
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+
+import s3mq
+import s3mq.testing
+
+ROOT = Path(__file__).resolve().parents[2]
+COMMAND = str(Path(sysconfig.get_path("scripts"), "s3mq"))
+# No commit interval ends within a test, and nothing that is to come takes as long.
+NEVER, PATIENCE = 3600, 120
+Process = subprocess.Popen[str]
+Run = Callable[..., Process]
+
+
+def rule(action: str, key: str, method: str = "PUT") -> str:
+    return f"[[rule]]\nmethod = '{method}'\nkey = '{key}'\n{action}\n"
+
+
+# The table is created, and no message is ever committed.
+STALL = rule("action = 'stall'", "*01.json")
+
+
+def send(queue: s3mq.Queue, *messages: str) -> None:
+    with queue.producer(commit_interval=NEVER) as producer:
+        for message in messages:
+            producer.send(message, key="key")
+
+
+def receive(consumer: s3mq.Consumer) -> s3mq.Message:
+    message = consumer.poll(PATIENCE)
+    assert message
+    return message
+
+
+def line(process: Process) -> str:
+    assert process.stdout
+    return process.stdout.readline().rstrip("\n")
+
+
+def end(process: Process) -> tuple[int, str, str]:
+    printed, complaints = process.communicate(timeout=PATIENCE)
+    return process.returncode, printed, complaints
+
+
+@pytest.fixture(autouse=True)
+def no_other_store(monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in [name for name in os.environ if name.startswith(("AWS_", "MINIO_", "S3MQ_"))]:
+        monkeypatch.delenv(name)
+    monkeypatch.setenv("AWS_EC2_METADATA_DISABLED", "true")
+
+
+@pytest.fixture
+def store(request: pytest.FixtureRequest) -> Iterator[s3mq.testing.Store]:
+    """Its parameter is its faults."""
+    with s3mq.testing.Store("my-bucket", faults=getattr(request, "param", None)) as store:
+        yield store
+
+
+@pytest.fixture
+def queue(store: s3mq.testing.Store) -> s3mq.Queue:
+    return store.queue("orders")
+
+
+@pytest.fixture
+def run(store: s3mq.testing.Store, tmp_path: Path) -> Iterator[Run]:
+    """Starts a program with the store's variables, and kills it at the end of the test."""
+    with ExitStack() as stack:
+
+        def start(*command: str | Path) -> Process:
+            environment, pipe = os.environ | store.environment | {"PYTHONUNBUFFERED": "1"}, subprocess.PIPE
+            process = Process(command, cwd=tmp_path, env=environment, stdin=pipe, stdout=pipe, stderr=pipe, text=True)
+            stack.enter_context(process)
+            stack.callback(process.kill)
+            return process
+
+        yield start
+
+
+@pytest.fixture
+def python(run: Run) -> Run:
+    """Starts Python code. It gets Ctrl-C even if the tests run in the background, where that is ignored."""
+    prelude = "import signal; signal.signal(signal.SIGINT, signal.default_int_handler)\n"
+    return lambda code, *arguments: run(sys.executable, "-c", prelude + textwrap.dedent(code), *arguments)

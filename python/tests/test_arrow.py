@@ -1,0 +1,96 @@
+"""Batches."""
+
+import asyncio
+from collections.abc import Iterator
+from typing import Any
+
+import pyarrow as pa
+import pytest
+from conftest import NEVER, PATIENCE, send
+
+import s3mq
+import s3mq.aio
+from s3mq.testing import Store
+
+
+def test_every_layout_of_bytes_is_sent(queue: s3mq.Queue) -> None:
+    kinds = [
+        pa.binary(),
+        pa.large_binary(),
+        pa.binary_view(),
+        pa.binary(1),
+        pa.string(),
+        pa.large_string(),
+        pa.string_view(),
+    ]
+    columns = [pa.array(["-", "a", "b"], kind) for kind in kinds] + [pa.array(["-", "a", "b"]).dictionary_encode()]
+    with queue.producer(commit_interval=NEVER) as producer:
+        for column in columns:
+            producer.send_batch(pa.record_batch({"data": column, "key": column}).slice(1))
+        producer.send_batch(pa.table({"key": pa.chunked_array([["x"], [None]], pa.string()), "data": ["c", "d"]}))
+        producer.send_batch(pa.table({"key": [None], "data": ["e"]}))
+        producer.send_batch(pa.array(["f"]))
+        producer.send_batch(pa.table({"data": pa.chunked_array([], pa.string())}))
+    with queue.consumer() as consumer:
+        batch = next(consumer.batches())
+    assert batch.data == [letter.encode() for letter in "ab" * len(columns) + "cdef"]
+    assert batch.key == [*"ab" * len(columns), "x", None, None, None]
+    assert pa.table(batch).to_pydict() == pa.record_batch(batch).to_pydict() == {"key": batch.key, "data": batch.data}
+    assert pa.RecordBatchReader.from_stream(batch).read_all().num_rows == len(batch)
+
+
+def test_a_large_table_keeps_to_the_size_of_a_batch_and_batches_may_be_kept(queue: s3mq.Queue) -> None:
+    rows = [b"%010d" % number for number in range(5000)]
+    with queue.producer(max_batch_bytes=1600) as producer:
+        producer.send_batch(pa.table({"data": rows})).result(PATIENCE)
+        assert producer.committed == 5000
+    kept: list[s3mq.Batch] = []
+    with queue.consumer(max_inflight_bytes=10_000) as consumer:
+        while sum(map(len, kept)) < 5000:
+            kept.append(next(consumer.batches()))
+    assert [data for batch in kept for data in batch.data] == rows and max(map(len, kept)) <= 160
+
+
+def test_what_is_no_batch_of_messages_is_refused(queue: s3mq.Queue) -> None:
+    def failing() -> Iterator[Any]:
+        yield pa.record_batch({"data": ["sent"]})
+        raise OSError("the source broke")
+
+    wrong = [
+        (pa.table({"value": ["a"]}), "`value` would be lost"),
+        (pa.table([["a"], ["b"]], ["data", "data"]), "`data` would be lost"),
+        (pa.table({"key": ["a"]}), "no column `data`"),
+        (pa.table({"data": [1]}), "`data` is Int64"),
+        (pa.table({"data": ["a"], "key": [b"\xff"]}), "`key` can't be read"),
+        (pa.table({"data": ["a", None]}), "null in row 1.*nothing was sent"),
+        (pa.chunked_array([["a"]]), "must be a table"),
+        (
+            pa.RecordBatchReader.from_batches(pa.schema({"data": pa.string()}), failing()),
+            "(?s)broke.*first 1 rows were sent",
+        ),
+    ]
+    with queue.producer() as producer:
+        for batch, words in wrong:
+            with pytest.raises(s3mq.InvalidError, match=words):
+                producer.send_batch(batch)
+        with pytest.raises(TypeError, match="not list"):
+            producer.send_batch([b"a"])  # type: ignore[arg-type]
+    assert producer.committed == 1
+
+
+def test_a_batch_is_refused_forwarded_and_acknowledged_as_a_whole(store: Store, queue: s3mq.Queue) -> None:
+    send(queue, "a", "b", "c")
+
+    async def main() -> None:
+        queue = await s3mq.aio.Queue.open(store.url("orders"), store.storage_options)
+        async with queue.subscribe("billing", nack_delay=0) as billing, queue.producer() as producer:
+            async for batch in billing.batches(max_messages=2):
+                assert (batch.data, batch.position) == ([b"a", b"b"], (1, 0, 0))
+                if batch.redeliveries:
+                    await producer.send_batch(batch)
+                    batch.ack()
+                    billing.stop()
+                batch.nack()
+        assert (await queue.statistics("billing")).backlog == 3
+
+    asyncio.run(main())

@@ -1,0 +1,144 @@
+"""Signals, forks, the GIL and the interpreter's exit, each in a process of its own."""
+
+import signal
+
+import pytest
+from conftest import STALL, Run, end, line, receive, send
+
+import s3mq
+
+OPEN = "import s3mq; queue = s3mq.Queue('orders')\n"
+WAITS = {
+    "send": "with queue.producer(max_batch_bytes=1) as producer:\n while True: producer.send('a'); producer.pending == 7 and print()",
+    "result": "with queue.producer() as producer: print(); producer.send('a').result()",
+    "iteration": "with queue.subscribe('a') as one: print(); next(one)",
+    "standby": "one = queue.subscribe('a', type='failover'); print(); queue.subscribe('a')",
+}
+
+
+@pytest.mark.parametrize("store", [STALL], indirect=True, ids=["stall"])
+def test_ctrl_c_ends_waits_that_would_never_end(python: Run) -> None:
+    # The signal comes from a thread, which runs only while the main thread has released the GIL.
+    prelude = """
+import os, sys, threading
+sys.setswitchinterval(1000)
+is_waiting = threading.Event()
+print = is_waiting.set
+threading.Thread(target=lambda: (is_waiting.wait(), os.kill(os.getpid(), signal.SIGINT)), daemon=True).start()
+"""
+    processes = {name: python(OPEN.replace("orders", name) + prelude + code) for name, code in WAITS.items()}
+    for name, process in processes.items():
+        code, _, complaints = end(process)
+        assert code == -signal.SIGINT and "KeyboardInterrupt" in complaints and "panic" not in complaints, name
+        assert "UnclosedWarning" in complaints or name not in ("send", "result"), complaints
+
+
+@pytest.mark.parametrize("store", [STALL], indirect=True, ids=["stall"])
+def test_timeouts_and_cancellations_end_such_waits_too(python: Run) -> None:
+    process = python("""
+        import asyncio, s3mq.aio
+        s3mq._base.EXIT_SECONDS = 0
+        producer = s3mq.Queue("orders").producer()
+        for call in (producer.send("a").result, producer.flush, producer.close):
+            try:
+                call(timeout=0.01)
+            except TimeoutError:
+                print("timeout")
+
+        async def produce(is_full):
+            async with (await s3mq.aio.Queue.open("others")).producer(max_batch_bytes=1) as producer:
+                while True:
+                    await producer.send("a")
+                    if producer.pending == 7:
+                        is_full.set()
+
+        async def main():
+            producing = asyncio.create_task(produce(is_full := asyncio.Event()))
+            await is_full.wait()
+            producing.cancel()
+            await asyncio.wait([producing])
+            print(producing.cancelled())
+
+        asyncio.run(main())
+    """)
+    code, printed, complaints = end(process)
+    assert (code, printed) == (0, 3 * "timeout\n" + "True\n") and "exits before all is closed" in complaints
+
+
+def test_a_signal_handler_may_close_what_the_main_thread_waits_for(python: Run) -> None:
+    process = python("""
+        import s3mq
+        with s3mq.Queue("orders").subscribe("billing") as billing:
+            signal.signal(signal.SIGALRM, lambda *_: billing.close())
+            try:
+                signal.setitimer(signal.ITIMER_REAL, 0.3)
+                print(list(billing))
+            except s3mq.ClosedError:  # The signal came before the wait.
+                print([])
+    """)
+    assert end(process) == (0, "[]\n", "")
+
+
+def test_the_lease_is_renewed_while_a_handler_holds_the_gil(python: Run, queue: s3mq.Queue) -> None:
+    send(queue, "a")
+    process = python("""
+        import ctypes, s3mq
+        with s3mq.Queue("orders").subscribe("billing", lease=9) as billing:
+            next(billing).ack()
+            # PyDLL keeps the GIL during a call.
+            ctypes.PyDLL(None).system(b"echo busy; read line")
+    """)
+    assert line(process) == "busy"
+    # Only a consumer that is seen to renew its lease has a second one refused.
+    for _ in range(2):
+        with pytest.raises(s3mq.InUseError):
+            queue.subscribe("billing")
+    assert end(process) == (0, "", "")
+
+
+def test_a_forked_child_gets_errors_and_leaves_its_parent_alone(python: Run, queue: s3mq.Queue) -> None:
+    send(queue, "a")
+    process = python("""
+        import os, sys, warnings, s3mq, s3mq.testing
+        warnings.simplefilter("ignore", DeprecationWarning)
+        if not os.fork():
+            print(next(s3mq.Queue("orders").consumer()).data)
+            sys.exit()
+        os.wait()
+        queue = s3mq.Queue("orders")
+        with queue.producer(commit_interval=3600) as producer, queue.subscribe("billing") as billing:
+            sent, message = producer.send("b"), next(billing)
+            if not os.fork():
+                for call in (
+                    lambda: producer.send("c"), producer.flush, sent.result, billing.poll, message.ack, queue.consumer,
+                    lambda: s3mq.Queue("orders"), s3mq.testing.Store,
+                ):
+                    try:
+                        sys.exit(f"{call} returned {call()}")
+                    except s3mq.ForkError:
+                        pass
+                print(message.data)
+                sys.exit()
+            print(os.wait()[1])
+            message.ack()
+    """)
+    assert end(process) == (0, "b'a'\nb'a'\n0\n", "")
+    assert queue.statistics("billing").backlog == 1
+
+
+def test_the_exit_closes_what_is_open_beside_threads_that_wait(python: Run, queue: s3mq.Queue) -> None:
+    send(queue, "a")
+    process = python("""
+        import threading, s3mq
+        s3mq._base.EXIT_SECONDS = 120
+        queue = s3mq.Queue("orders")
+        billing = queue.subscribe("billing", ack_interval=60, lease=180)
+        next(billing).ack()
+        threading.Thread(target=list, args=[queue.consumer()], daemon=True).start()
+        producer = queue.producer(commit_interval=3600)
+        producer.send("b")
+    """)
+    code, _, complaints = end(process)
+    assert code == 0 and "a producer was dropped with 1 messages" in complaints and "panic" not in complaints
+    with queue.subscribe("billing") as billing:
+        assert receive(billing).data == b"b"
