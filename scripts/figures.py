@@ -29,6 +29,7 @@ from benchmarks import (
     many,
     messages,
     old_table,
+    python,
     small,
     subscriptions,
     targets,
@@ -78,6 +79,13 @@ PARTS = {
     ),
     "kafka": Part(kafka.measure, {"docs/kafka.md": kafka.render}, {"runs": 3}, servers=(KAFKA,)),
     "fleet": Part(fleet.measure, {"docs/fleet.md": fleet.render}, {"seconds": 10, "runs": 3}, {"seconds": 3}),
+    "python": Part(
+        python.measure,
+        {"docs/python.md": python.render},
+        {"seconds": 60, "runs": 3, "messages": 2_000_000, "wheel": "", "only": [*python.WORKS]},
+        {"messages": 10_000},
+        servers=(MINIO,),
+    ),
     "layers": Part(small.layers, {}, {"seconds": 1}),
     "calibration": Part(calibration.measure, {MEASUREMENTS: calibration.render}, {"seconds": 4, "repeats": 2}),
     "targets": Part(
