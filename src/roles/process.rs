@@ -35,8 +35,9 @@ impl Process {
         watch_pauses();
         let settings = producer::Settings::of(args, self.anchor.clone())?;
         // A bench warns once itself, and its producers are quiet.
-        let records = settings.records.as_ref().filter(|_| !self.quiet);
-        if let Some(warning) = records.and_then(|records| args.message.repetition_warning(records)) {
+        if let Some(warning) =
+            args.message.repetition_warning(settings.records.as_deref()).filter(|_| !self.quiet)
+        {
             warn(&warning);
         }
         let (sender, line) = args.start_on_stdin.then(oneshot::channel).unzip();

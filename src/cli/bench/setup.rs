@@ -169,12 +169,15 @@ impl SetupArgs {
 
     /// The description of the file with the user's own messages, if there is one. Sets the message size to their mean size.
     fn read_payload_file(&mut self) -> Result<Option<PayloadFile>, Failure> {
-        let Some(file) = self.payload_file.payload_file.clone() else { return Ok(None) };
+        let Some(file) = self.payload_file.payload_file.clone() else {
+            self.message.repetition_warning(None).inspect(|warning| warn(warning));
+            return Ok(None);
+        };
         let source = Rereadable::of(&file, Records::MAX_FILE_BYTES);
         let source = source.map_err(|error| given_file::cannot_use("--payload-file", &file, &error))?;
         self.payload_source = Some(Arc::new(source));
         let Some(records) = self.records()? else { return Ok(None) };
-        if let Some(warning) = self.message.repetition_warning(&records) {
+        if let Some(warning) = self.message.repetition_warning(Some(&records)) {
             warn(&warning);
         }
         let mean_bytes = records.mean_bytes();

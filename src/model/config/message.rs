@@ -40,21 +40,39 @@ impl MessageArgs {
         DataFormat { encoding: self.data_encoding, compression: self.data_compression }
     }
 
-    /// A warning if data files would be smaller with these `records` in a loop than with real traffic.
-    pub(crate) fn repetition_warning(&self, records: &Records) -> Option<String> {
-        // Neither compressor finds repetitions that are further apart. Prefixes are shared only with the previous message.
+    /// A warning if data files would be smaller than with real traffic. `records` are those of the payload file.
+    pub(crate) fn repetition_warning(&self, records: Option<&Records>) -> Option<String> {
+        let records = records.map(|records| (records.count(), records.mean_bytes()));
+        // Prefixes are shared only with the previous message.
+        let is_repeated =
+            records.is_some_and(|(count, _)| count == 1) && self.data_encoding != DataEncoding::Plain;
+        match self.data_compression {
+            DataCompression::None if is_repeated => {
+                self.compression_warning("--data-encoding", records.map(|_| (1, 0.0)))
+            }
+            DataCompression::None => None,
+            _ => self.compression_warning("--data-compression", records),
+        }
+    }
+
+    /// A warning if the compression `by` a setting shrinks these messages more than real ones. `records` are the number and
+    /// mean size of those in the payload file.
+    pub(crate) fn compression_warning(&self, by: &str, records: Option<(usize, f64)>) -> Option<String> {
+        // No compressor here finds repetitions that are further apart.
         const WINDOW_BYTES: f64 = (1 << 20) as f64;
-        let count = records.count();
-        let is_flattered = match self.data_compression {
-            DataCompression::None => count == 1 && self.data_encoding != DataEncoding::Plain,
-            _ => records.mean_bytes() * (count as f64) < WINDOW_BYTES,
+        let (what, advice) = match records {
+            Some((count, mean_bytes)) if mean_bytes * (count as f64) < WINDOW_BYTES => (
+                format!("--payload-file repeats after record {count}"),
+                "at least 1 MiB of different records",
+            ),
+            None if self.payload == Padding::Text && self.bytes() > 2 * STAMP_BYTES => {
+                ("all messages have the same padding".to_owned(), "--payload random or a --payload-file")
+            }
+            _ => return None,
         };
-        is_flattered.then(|| {
-            format!(
-                "--payload-file repeats after record {count}: a data file with more messages compresses better than real \
-                 traffic, so bytes and cost come out too low; give at least 1 MiB of different records"
-            )
-        })
+        Some(format!(
+            "{what}: with {by}, that compresses better than real traffic, so bytes and cost come out too low; give {advice}"
+        ))
     }
 
     /// The size of a message in bytes; `None` if it consists of the stamp alone. Returns an error if messages of this size
@@ -104,5 +122,22 @@ impl PayloadFileArgs {
     /// The column that a table needs for the due times of these messages.
     pub fn column(&self) -> Option<OptionalColumn> {
         self.payload_file.as_ref().map(|_| OptionalColumn::DueUs)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::model::tests::info_of;
+
+    #[test]
+    fn padding_that_compression_flatters_draws_a_warning() {
+        for (flags, is_flattered) in [
+            ("--message-size 1000 --data-compression zstd", true),
+            ("--message-size 1000 --data-compression zstd --payload random", false),
+            ("--message-size 1000 --data-encoding prefix", false),
+            ("--data-compression lz4", false),
+        ] {
+            assert_eq!(info_of(flags).message.repetition_warning(None).is_some(), is_flattered, "{flags}");
+        }
     }
 }
