@@ -32,7 +32,7 @@ impl Side<'_> {
 
     /// A limit in words, which is only a lower bound unless the transport itself failed at the `next` rate.
     fn up_to((rate, next): (Option<Rate>, Option<&StepReport>)) -> Option<String> {
-        let bound = if next.is_none_or(|next| next.verdict.harness_bound) { "at least " } else { "" };
+        let bound = if next.is_none_or(is_held_back) { "at least " } else { "" };
         Some(format!("{bound}{}", rate?.grouped()))
     }
 
@@ -44,7 +44,11 @@ impl Side<'_> {
         });
         let highest = highest.map_or("none".to_owned(), |rate| format!("{}/s", rate.grouped()));
         let figures = [
-            self.at(rate).and_then(|step| KeyFigure::latency(step, self.question)),
+            self.at(rate).and_then(|step| {
+                let figure = KeyFigure::latency(step, self.question)?;
+                let mark = if step.verdict.harness_bound { "; harness-bound" } else { "" };
+                Some(KeyFigure { note: format!("{}{mark}", figure.note), ..figure })
+            }),
             self.at(rate).and_then(KeyFigure::catch_up),
             Some(KeyFigure::new("highest sustained rate", highest, note)),
             self.at(rate).filter(|step| is_sustained(step)).map(|step| KeyFigure::cost(step, self.question)),
@@ -54,6 +58,11 @@ impl Side<'_> {
             .flatten()
             .map(|figure| KeyFigure { name: format!("{}: {}", self.name, figure.name), ..figure })
     }
+}
+
+/// Whether s3mq, its machine or a quota may have made a rate's figures worse than the transport is.
+fn is_held_back(step: &StepReport) -> bool {
+    step.verdict.harness_bound || !step.kafka_limits.is_empty()
 }
 
 impl Answer {
@@ -71,17 +80,23 @@ impl Answer {
 fn compared(s3: &Side, kafka: &Side) -> Option<Answer> {
     let common: Vec<_> =
         s3.steps.iter().map(|step| step.rate).filter(|&rate| kafka.at(rate).is_some()).collect();
-    let ((of_s3, missed), (of_kafka, _)) = (s3.met(), kafka.met());
+    let ((of_s3, missed), (of_kafka, missed_by_kafka)) = (s3.met(), kafka.met());
     let limit = of_s3.into_iter().chain(of_kafka).min();
     let rate = *common.iter().rfind(|&&rate| Some(rate) <= limit).or(common.first())?;
     let objective = &s3.question.objective;
     let interval = interval_name(s3.question.commit_interval());
+    let is_kafka_open =
+        missed_by_kafka.is_some_and(|step| is_held_back(step) && step.verdict.outcome != Outcome::Lossy);
     let (headline, is_good) = match (Side::up_to(s3.met()), Side::up_to(kafka.met())) {
         (None, _) if missed.is_some_and(|step| is_open(objective, step)) => {
             ("The hosts' clocks leave it open whether S3 is enough.".to_owned(), None)
         }
         (Some(s3), Some(kafka)) if objective.is_empty() && s3 == kafka => {
             (format!("S3 and Kafka both sustain {s3} messages/s."), None)
+        }
+        (s3, None) if objective.is_empty() && is_kafka_open => {
+            let s3 = s3.map_or("none of the rates".to_owned(), |rate| format!("{rate} messages/s"));
+            (format!("S3 sustains {s3}; this run doesn't show what Kafka does."), None)
         }
         (s3, kafka) if objective.is_empty() => {
             let [s3, kafka] = [s3, kafka]
@@ -94,6 +109,15 @@ fn compared(s3: &Side, kafka: &Side) -> Option<Answer> {
         (Some(s3), Some(kafka)) => {
             (format!("S3 is enough up to {s3} messages/s, Kafka up to {kafka}."), None)
         }
+        (Some(s3), None) if is_kafka_open => {
+            (format!("S3 is enough up to {s3} messages/s; this run doesn't show whether Kafka is."), None)
+        }
+        (None, None) if is_kafka_open => (
+            format!(
+                "S3 is not enough with the commit interval {interval}; this run doesn't show whether Kafka is."
+            ),
+            Some(false),
+        ),
         (Some(s3), None) => {
             (format!("S3 is enough up to {s3} messages/s; Kafka misses the objective."), None)
         }
@@ -111,13 +135,16 @@ fn compared(s3: &Side, kafka: &Side) -> Option<Answer> {
         remarks.extend(
             side.met().1.map(|step| format!("{name}: {}: {}.", verdict(step, question), why(step, question))),
         );
-        let bound = side
-            .at(rate)
-            .filter(|step| step.verdict.harness_bound)
-            .and_then(|step| step.verdict.reasons.last());
-        remarks.extend(
-            bound.map(|reason| format!("{name}: this machine may have added to the latency: {reason}.")),
-        );
+        let Some(step) = side.at(rate) else { continue };
+        let machine = step.verdict.reasons.last().filter(|_| step.verdict.harness_bound);
+        remarks.extend(match step.kafka_limits.quota().or(step.kafka_limits.of_client()) {
+            // The reason for its failure has said it.
+            Some(_) if side.met().1.is_some_and(|missed| missed.rate == rate) => None,
+            Some(limit) => Some(format!("{name}: not all of the latency is the cluster's: {limit}.")),
+            None => {
+                machine.map(|reason| format!("{name}: this machine may have added to the latency: {reason}."))
+            }
+        });
     }
     let advice = if of_s3.is_none() { "; s3mq tune tries others" } else { "" };
     remarks.push(format!(
@@ -174,6 +201,36 @@ mod tests {
             let [s3, kafka] =
                 steps.each_ref().map(|steps| Side { name: "", steps: steps.iter().collect(), question });
             assert_eq!(compared(&s3, &kafka).unwrap().headline, headline);
+        }
+    }
+
+    #[test]
+    fn a_limit_of_our_client_or_a_quota_is_not_held_against_kafka() {
+        use crate::model::kafka::KafkaLimits;
+        for (limits, cause) in [
+            (KafkaLimits { held_back_ms: 200, throttled_ms: 0 }, "librdkafka, held messages back for 200 ms"),
+            (KafkaLimits { held_back_ms: 200, throttled_ms: 900 }, "a quota throttled s3mq for up to 900 ms"),
+        ] {
+            for (objective, outcome, headline) in [
+                (
+                    "",
+                    Outcome::Degrading,
+                    "S3 sustains none of the rates; this run doesn't show what Kafka does.",
+                ),
+                ("lost=0", Outcome::Degrading, "auto; this run doesn't show whether Kafka is."),
+                ("lost=0", Outcome::Sustained, "Kafka meets the objective up to at least"),
+            ] {
+                let question =
+                    &Question { objective: Vec::from_iter(objective.parse()), ..Question::default() };
+                let (mut s3, mut kafka) = (nothing_measured(), nothing_measured());
+                (s3.verdict.outcome, kafka.verdict.outcome) = (Outcome::Degrading, outcome);
+                (kafka.verdict, kafka.kafka_limits) = (limits.mark(kafka.verdict), limits);
+                assert_eq!(kafka.verdict.harness_bound, limits.throttled_ms == 0);
+                let [s3, kafka] = [&s3, &kafka].map(|step| Side { name: "", steps: vec![step], question });
+                let answer = compared(&s3, &kafka).unwrap();
+                assert!(answer.headline.contains(headline), "{answer}");
+                assert!(answer.remarks.iter().any(|remark| remark.contains(cause)), "{answer}");
+            }
         }
     }
 
