@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs a command beside a new Apache Kafka broker on free loopback ports, then ends the broker and deletes its data.
 #
-# usage: scripts/with-kafka.sh COMMAND...
+# usage: scripts/with-kafka.sh [--brokers 3] COMMAND...
 #
 # Needs Java 17 and openssl, and Maven once, to put the jars of kafka.pom.xml into the user's cache. The command gets:
 #   KAFKA_BOOTSTRAP         without TLS or a password
@@ -9,18 +9,26 @@
 #                           the password is the name and `-secret`
 #   KAFKA_BEHIND_PROXY      a listener that advertises KAFKA_PROXY, where nothing listens
 #   S3MQ_TEST_KAFKA         a directory with ca.pem, broker.log, broker.pid, and the scripts `start` and `java`
+# With several brokers, the addresses are lists, and the further ones have their files in its directories 2 and 3.
 set -euo pipefail
 fail() { echo "with-kafka: $1" >&2; exit "${2:-1}"; }
 needs() { command -v "$1" > /dev/null || fail "put \`$1\` on the PATH"; }
 
-[[ ${1:--} != -* ]] || fail "usage: with-kafka.sh COMMAND..." 2
+brokers=1
+if [[ ${1:-} = --brokers && $# -gt 1 ]]; then
+  brokers=$2
+  shift 2
+fi
+[[ ${1:--} != -* && $brokers = [13] ]] || fail "usage: with-kafka.sh [--brokers 3] COMMAND..." 2
 needs java
 needs openssl
 
 dir=$(mktemp -d)
 finish() {
   # From the file, since a test may have restarted the broker.
-  [ ! -f "$dir/broker.pid" ] || kill -9 "$(cat "$dir/broker.pid")" 2> /dev/null || true
+  for file in "$dir"/{,2/,3/}broker.pid; do
+    [ ! -f "$file" ] || kill -9 "$(cat "$file")" 2> /dev/null || true
+  done
   rm -rf "$dir" 2> /dev/null || { sleep 1; rm -rf "$dir"; }
 }
 trap finish EXIT
@@ -34,21 +42,28 @@ if [ ! -f "$jars/complete" ]; then
   touch "$jars/complete"
 fi
 
-read -r plain secure behind proxy controller < <(python3 -c '
-import socket
-print(*("%s:%d" % one.getsockname() for one in [socket.create_server(("127.0.0.1", 0)) for _ in range(5)]))')
-export KAFKA_BOOTSTRAP=$plain KAFKA_SECURE_BOOTSTRAP=$secure KAFKA_BEHIND_PROXY=$behind KAFKA_PROXY=$proxy
+{ read -r KAFKA_BOOTSTRAP; read -r KAFKA_SECURE_BOOTSTRAP; read -r KAFKA_BEHIND_PROXY; read -r KAFKA_PROXY; read -r controllers
+} < <(python3 -c '
+import socket, sys
+for row in [[socket.create_server(("127.0.0.1", 0)) for _ in range(int(sys.argv[1]))] for _ in range(5)]:
+    print(",".join("%s:%d" % one.getsockname() for one in row))' "$brokers")
+export KAFKA_BOOTSTRAP KAFKA_SECURE_BOOTSTRAP KAFKA_BEHIND_PROXY KAFKA_PROXY
 export S3MQ_TEST_KAFKA=$dir
 
 openssl req -x509 -newkey rsa:2048 -nodes -days 30 -subj /CN=127.0.0.1 -addext subjectAltName=IP:127.0.0.1 \
   -keyout "$dir/key.pem" -out "$dir/ca.pem" 2> "$dir/broker.log" || fail "openssl: $(tail -1 "$dir/broker.log")"
 cat "$dir/ca.pem" >> "$dir/key.pem"
 
-cat > "$dir/server.properties" << END
+# The properties of the broker with this number and directory.
+configuration() {
+  local plain secure behind proxy controller
+  read -r plain secure behind proxy controller < <(printf '%s\n' "$KAFKA_BOOTSTRAP" "$KAFKA_SECURE_BOOTSTRAP" \
+    "$KAFKA_BEHIND_PROXY" "$KAFKA_PROXY" "$controllers" | cut -d , -f "$1" | paste -s -)
+  cat << END
 process.roles=broker,controller
-node.id=1
-log.dirs=$dir/data
-controller.quorum.voters=1@$controller
+node.id=$1
+log.dirs=$2/data
+controller.quorum.voters=$(tr , '\n' <<< "$controllers" | awk '{ print NR "@" $0 }' | paste -s -d , -)
 controller.listener.names=CONTROLLER
 listeners=PLAINTEXT://$plain,SECURE://$secure,PROXIED://$behind,CONTROLLER://$controller
 advertised.listeners=PLAINTEXT://$plain,SECURE://$secure,PROXIED://$proxy
@@ -61,17 +76,21 @@ listener.name.secure.plain.sasl.jaas.config=org.apache.kafka.common.security.pla
 listener.name.secure.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;
 authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
 super.users=User:ANONYMOUS;User:admin
-offsets.topic.replication.factor=1
+min.insync.replicas=$((brokers / 2 + 1))
+transaction.state.log.replication.factor=$brokers
+transaction.state.log.min.isr=1
+offsets.topic.replication.factor=$brokers
 offsets.topic.num.partitions=1
 group.initial.rebalance.delay.ms=0
 group.min.session.timeout.ms=1000
 log.initial.task.delay.ms=1000
 log.segment.delete.delay.ms=1000
 END
+}
 
 cat > "$dir/java" << END
 #!/bin/sh
-exec java -cp "$jars/*" -Dorg.slf4j.simpleLogger.defaultLogLevel=warn "\$@"
+exec java -cp "$jars/*${CLASSPATH:+:$CLASSPATH}" -Dorg.slf4j.simpleLogger.defaultLogLevel=warn "\$@"
 END
 # With the heap and the collector of Kafka's own start script. In a process group of its own, so that the command can still
 # clean up after Ctrl-C.
@@ -91,9 +110,20 @@ done
 END
 chmod +x "$dir/java" "$dir/start"
 
-"$dir/java" -XX:TieredStopAtLevel=1 kafka.tools.StorageTool format --config "$dir/server.properties" \
-  --cluster-id s3mqs3mqs3mqs3mqs3mqsA --add-scram 'SCRAM-SHA-512=[name=admin,password=admin-secret]' > /dev/null ||
-  fail "cannot format the broker's storage (this needs Java 17 or later)"
-"$dir/start" || fail "Kafka did not come up"
+starts=()
+for number in $(seq "$brokers"); do
+  home=$dir
+  [ "$number" = 1 ] || { home=$dir/$number; mkdir "$home"; cp "$dir/java" "$dir/start" "$home"; }
+  configuration "$number" "$home" > "$home/server.properties"
+  "$dir/java" -XX:TieredStopAtLevel=1 kafka.tools.StorageTool format --config "$home/server.properties" \
+    --cluster-id s3mqs3mqs3mqs3mqs3mqsA --add-scram 'SCRAM-SHA-512=[name=admin,password=admin-secret]' > /dev/null ||
+    fail "cannot format the broker's storage (this needs Java 17 or later)"
+  # Side by side, since each waits for a majority of the controllers.
+  "$home/start" &
+  starts+=($!)
+done
+for start in "${starts[@]}"; do
+  wait "$start" || fail "Kafka did not come up"
+done
 
 "$@"

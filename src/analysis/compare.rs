@@ -8,6 +8,7 @@ use std::str::FromStr;
 use strum::Display;
 
 use super::figure::{Figure, Unit};
+use super::settings::later_kafka_defaults;
 use super::welch::{LEVEL, LogRatio, MIN_RUNS, holm};
 use super::{RateResult, Settings, Sweep, Upgrade, differing, result_directories};
 use crate::measure::Percentiles;
@@ -387,6 +388,13 @@ fn notes(before: &RunSet, after: &RunSet) -> Vec<String> {
     let unlike = before.unlike(after);
     let mut notes =
         Vec::from_iter((!unlike.is_empty()).then(|| format!("made differently: {}", unlike.join("; "))));
+    let defaults = Vec::from_iter(later_kafka_defaults(&[before.settings(), after.settings()].concat()));
+    if !defaults.is_empty() {
+        notes.push(format!(
+            "the builds differ in Kafka's client: only the newer spreads partitions over clients, and sets {}",
+            defaults.join(", ")
+        ));
+    }
     let is_steady =
         |set: &RunSet| set.runs.iter().flatten().any(|rate| rate.result.producer.steady_load.is_some());
     if is_steady(before) != is_steady(after) {

@@ -88,6 +88,7 @@ impl Settings {
     fn of_any_build(&mut self) {
         let info = &mut self.info;
         (info.begun, info.version, info.deltalake_version, info.objective) = Default::default();
+        info.kafka.iter_mut().for_each(|kafka| kafka.librdkafka_version.clear());
         // The prices themselves count.
         info.priced_store = None;
         self.server = self.server.as_deref().map(comparable_header);
@@ -105,6 +106,11 @@ pub(super) fn differing(runs: &[Settings], reduce: fn(&mut Settings)) -> BTreeSe
             let interval = run.commit.interval().as_secs_f64();
             run.warmup_seconds = run.warmup_seconds.map(|given| (given / interval - 1e-9).ceil() * interval);
         }
+        if let Some(kafka) = &mut settings.info.kafka {
+            for other in runs.iter().filter_map(|run| run.info.kafka.as_ref()) {
+                kafka.settings.extend(kafka.lacking_defaults_of(other));
+            }
+        }
         settings.lacks.settings.clone_from(&unknown);
         reduce(&mut settings);
         settings.by_name()
@@ -112,6 +118,13 @@ pub(super) fn differing(runs: &[Settings], reduce: fn(&mut Settings)) -> BTreeSe
     let runs: Vec<_> = reduced.collect();
     let differs = |name: &&String| runs.windows(2).any(|two| two[0].get(*name) != two[1].get(*name));
     runs.iter().flat_map(BTreeMap::keys).filter(differs).cloned().collect()
+}
+
+/// The defaults of Kafka's client that only the builds of some runs have, as `KEY=VALUE`.
+pub(super) fn later_kafka_defaults(runs: &[Settings]) -> BTreeSet<String> {
+    let all = || runs.iter().filter_map(|run| run.info.kafka.as_ref());
+    let lacking = all().flat_map(|one| all().flat_map(|other| one.lacking_defaults_of(other)));
+    lacking.map(|(key, value)| format!("{key}={value}")).collect()
 }
 
 /// Whether two transports were given the same work, so that they can be held against each other.
@@ -129,6 +142,28 @@ pub(super) fn is_same_workload(a: &RunInfo, b: &RunInfo) -> bool {
 mod tests {
     use super::*;
     use crate::model::tests::info_of;
+
+    #[test]
+    fn a_later_default_of_kafkas_client_is_a_difference_of_the_builds() {
+        let of = |version: &str, settings: &[(&str, &str)]| {
+            let settings: BTreeMap<_, _> = settings.iter().copied().collect();
+            let kafka = serde_json::json!({ "librdkafka_version": version, "brokers": 1, "partitions": 6,
+                "replication_factor": 1, "settings": settings, "durability": "", "is_durable": false });
+            Settings::planned(&RunInfo { kafka: serde_json::from_value(kafka).unwrap(), ..info_of("") })
+        };
+        let later = |more| of("2.17", &[&crate::model::kafka::LATER_DEFAULTS[..], &[more]].concat());
+        let differs = |runs: &[Settings]| Vec::from_iter(differing(runs, Settings::of_figures));
+        let both = [of("2.16", &[]), later(("batch.size", "16384"))];
+        assert_eq!(differs(&both), [""; 0]);
+        assert!(later_kafka_defaults(&both).contains("isolation.level=read_uncommitted"));
+        for runs in [
+            [of("2.16", &[]), later(("batch.size", "100"))],
+            [of("2.16", &[("batch.size", "100")]), later(("batch.size", "16384"))],
+            [later(("batch.size", "1000000")), later(("batch.size", "16384"))],
+        ] {
+            assert_eq!(differs(&runs), ["kafka.settings.batch.size"]);
+        }
+    }
 
     #[test]
     fn each_question_has_the_settings_that_count_for_it() {

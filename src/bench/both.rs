@@ -4,15 +4,17 @@ use super::capacity::Capacity;
 use super::runs::{
     Runs, discard_report, each_in_its_directory, refuse_lossy, resume, say_how_to_resume, write_report,
 };
-use super::{BenchError, Config, Rig};
+use super::{BenchError, Config, Rig, Side, unless_stopped};
 use crate::analysis::{Assertion, Found, Study, rates_in};
 use crate::exit::{Exit, Failure};
 use crate::model::result::TransportKind;
+use crate::model::units::Rate;
 use crate::output::console::{say, warn};
 use crate::output::{findings, prepare_directory};
 
 /// Runs each rate on one transport and then on the other, so that both see the machine and the network alike.
 pub(crate) async fn sweep(rig: &mut Rig, runs: &Runs) -> Result<(), Failure> {
+    check(rig, &runs.rates).await?;
     part_directories(rig, runs.resumes)?;
     let (mut configs, mut steps) = (Vec::new(), Vec::new());
     for side in &rig.sides {
@@ -51,6 +53,7 @@ pub(crate) async fn capacity(
     objective: &[Assertion],
     found: impl Fn(TransportKind, Found),
 ) -> Result<(), Failure> {
+    check(rig, &[capacity.first]).await?;
     part_directories(rig, false)?;
     let mut judged = Ok(());
     for _ in 0..rig.sides.len() {
@@ -67,6 +70,18 @@ pub(crate) async fn capacity(
     }
     conclude(rig, objective);
     judged
+}
+
+/// Finds what would end one transport's turn, before the other takes its time and earlier results are removed.
+async fn check(rig: &Rig, rates: &[Rate]) -> Result<(), Failure> {
+    for Side { config: Config { info, output, .. }, transport } in &rig.sides {
+        unless_stopped(&rig.stop, transport.check(&info.run, rates)).await?;
+        // Workers have credentials of their own.
+        if info.workers.is_none() {
+            unless_stopped(&rig.stop, transport.rehearse(info, output.keep_data)).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Gives each transport its directory. Earlier results are removed, unless the bench `resumes` them.

@@ -77,6 +77,22 @@ pub(crate) fn is_secret(key: &str) -> bool {
         || ["pass", "secret", "key", "user"].iter().any(|word| key.contains(word))
 }
 
+/// The client's defaults that results of 1f31d85 don't record. docs/kafka.md gives the reason for each.
+pub(crate) const LATER_DEFAULTS: [(&str, &str); 10] = [
+    ("check.crcs", "true"),
+    ("isolation.level", "read_uncommitted"),
+    ("message.max.bytes", "1048576"),
+    ("metadata.recovery.strategy", "none"),
+    ("partitioner", "murmur2_random"),
+    ("queue.buffering.max.messages", "100000"),
+    ("reconnect.backoff.ms", "100"),
+    ("socket.connection.setup.timeout.ms", "10000"),
+    ("socket.timeout.ms", "30000"),
+    ("sticky.partitioning.linger.ms", "10"),
+];
+/// The default `batch.size` of librdkafka, and of Kafka's Java client. The topic decides which is ours.
+pub(crate) const BATCH_SIZES: [u32; 2] = [1_000_000, 16_384];
+
 /// The Kafka side of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct KafkaInfo {
@@ -94,6 +110,23 @@ pub struct KafkaInfo {
     pub durability: String,
     /// Whether an acknowledged message is known to survive a power failure of one broker.
     pub is_durable: bool,
+}
+
+impl KafkaInfo {
+    /// The settings that are defaults of the build that made `newer`, and that the build of this one didn't record.
+    pub(crate) fn lacking_defaults_of(&self, newer: &Self) -> BTreeMap<String, String> {
+        let is_default = |key: &str, value: &str| match key {
+            "batch.size" => value.parse().is_ok_and(|bytes| BATCH_SIZES.contains(&bytes)),
+            _ => LATER_DEFAULTS.contains(&(key, value)),
+        };
+        // Nobody can set it, so only the build decides whether it is there.
+        let is_older =
+            !self.settings.contains_key("partitioner") && newer.settings.contains_key("partitioner");
+        let settings = newer.settings.clone().into_iter();
+        settings
+            .filter(|(key, value)| is_older && !self.settings.contains_key(key) && is_default(key, value))
+            .collect()
+    }
 }
 
 /// What slowed a role down, other than the speed of Kafka.

@@ -19,7 +19,7 @@ use crate::model::config::{ConsumerArgs, ProducerArgs, RunArgs};
 use crate::model::cost::Load;
 use crate::model::events::{Event, Requests, StoreClock, StoreStalls};
 use crate::model::kafka::KafkaLimits;
-use crate::model::result::FaultCount;
+use crate::model::result::{FaultCount, RunInfo};
 use crate::model::units::Rate;
 use s3mq_clock::Anchor;
 
@@ -34,6 +34,11 @@ pub(crate) trait Transport: Send + Sync {
     /// Checks that the rates can run without harm to the data of others, and keeps other benches out until
     /// [`release`](Self::release).
     async fn check(&self, run: &RunArgs, rates: &[Rate]) -> Result<(), Failure>;
+
+    /// Tries out what only the roles would find: their permissions, and whether a message fits.
+    async fn rehearse(&self, _info: &RunInfo, _keeps_data: bool) -> Result<(), Failure> {
+        Ok(())
+    }
 
     /// Ends if another bench has got in all the same.
     async fn superseded(&self) -> Failure {

@@ -29,7 +29,7 @@ pub(crate) fn file(name: &str) -> String {
 pub(crate) fn config() -> ClientConfig {
     let mut config = ClientConfig::new();
     config.set("bootstrap.servers", variable("KAFKA_BOOTSTRAP")).set("allow.auto.create.topics", "false");
-    config.set("reconnect.backoff.max.ms", "200");
+    config.set("reconnect.backoff.max.ms", "200").set("isolation.level", "read_uncommitted");
     config
 }
 
@@ -102,8 +102,15 @@ impl Broker {
 
     /// Returns the name, which begins with `prefix`.
     pub(crate) fn create_topic(&self, prefix: &str, partitions: i32) -> String {
+        self.create_topic_with(prefix, partitions, &[])
+    }
+
+    pub(crate) fn create_topic_with(&self, prefix: &str, partitions: i32, config: &[(&str, &str)]) -> String {
         let name = format!("{prefix}-{}", rand::random::<u32>());
-        let topic = NewTopic::new(&name, partitions, TopicReplication::Fixed(1));
+        let topic = NewTopic {
+            config: config.to_vec(),
+            ..NewTopic::new(&name, partitions, TopicReplication::Fixed(1))
+        };
         block_on(self.admin.create_topics([&topic], &AdminOptions::new())).unwrap().remove(0).unwrap()
     }
 

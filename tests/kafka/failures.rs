@@ -35,7 +35,7 @@ fn each_cause_is_named_and_nothing_is_left() {
         (as_user("guest", BENCH), ["authorization failed", "--kafka-topic"]),
         (as_user("guest", &with(&format!("--kafka-topic {topic}"))), ["authorization failed", &topic]),
         (kafka(&with("--kafka-topic missing")), ["`missing`", "create the topic"]),
-        (kafka(&with("--kafka-replication-factor 2")), ["replication factor", "number of brokers"]),
+        (kafka(&with("--kafka-replication-factor 2")), ["only 1 broker", "number of brokers"]),
         (kafka(&with("--message-size 2000000")), ["too large", "message.max.bytes"]),
         (
             kafka(&with("--message-size 2000000 --kafka-config message.max.bytes=3000000")),
@@ -49,6 +49,9 @@ fn each_cause_is_named_and_nothing_is_left() {
     at_once(cases, |(command, words)| {
         let failed = command.spawn().finish_within(SOON);
         failed.exits(1).complains(&words).check(!failed.stderr.contains("hunter2"), "the password is shown");
+        let is_of_listeners = words.contains(&"advertised.listeners");
+        failed
+            .check(is_of_listeners || !failed.stderr.contains("listeners"), "the listeners aren't to blame");
     });
     broker.has_only(&[&topic]);
 }
@@ -87,6 +90,7 @@ fn wrong_options_are_refused_without_showing_a_secret() {
         ("--kafka-config sasl.pasword=hunter2", "sasl.pasword"),
         ("--kafka-config sasl.password:hunter2", "KEY=VALUE"),
         ("--kafka-config group.id=billing", "group.id"),
+        ("--kafka-config security.protocol=sasl_ssl --kafka-config sasl.mechanism=AWS_MSK_IAM", "with IAM"),
         ("--kafka-properties missing", "--kafka-properties missing"),
         ("--kafka-topic ^orders.*", "--kafka-topic"),
     ] {

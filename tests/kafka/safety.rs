@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use rdkafka::message::{Header, OwnedHeaders};
-use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
+use rdkafka::producer::{BaseProducer, BaseRecord, DefaultProducerContext, Producer, ThreadedProducer};
 use rustix::process::Signal;
 
 use crate::broker::{Broker, TIMEOUT, account, as_user, config, document, file, kafka, variable};
@@ -46,6 +46,39 @@ fn one_topic_is_enough_and_the_messages_of_others_are_ignored() {
     }
     denied.finish().exits(1).complains(&["Group authorization failed", "--subscription"]);
     broker.has_only(&[&topic]);
+}
+
+#[test]
+#[ignore = "needs Kafka"]
+fn the_transactions_and_settings_of_a_topics_owner_stop_no_run() {
+    let broker = Broker::take();
+    let topic =
+        broker.create_topic_with("owned", 1, &[("max.message.bytes", "65536"), ("compression.type", "zstd")]);
+    let in_bursts = "--rate 1000 --message-size 200 --arrival burst";
+    kafka(&format!("producer --kafka-topic {topic} {in_bursts} --messages 1000")).run().exits(0);
+    let owner: ThreadedProducer<DefaultProducerContext> =
+        config().set("transactional.id", &topic).create().unwrap();
+    owner.init_transactions(TIMEOUT).unwrap();
+    owner.begin_transaction().unwrap();
+    owner.send(BaseRecord::<str, str>::to(&topic).payload("open")).unwrap();
+    owner.flush(TIMEOUT).unwrap();
+
+    let bench = kafka(&format!("bench --kafka-topic {topic} {in_bursts} --seconds-to-stream 1")).run();
+    assert_eq!(account(&document(bench.exits(0), 1000)["result"]["consumer"]), [1000, 0, 0, 0]);
+    bench.check(bench.stderr.contains("with Kafka's compression.type=zstd"), "no warning of the padding");
+
+    // Before the Delta side takes its time.
+    let both =
+        kafka(&format!("bench --transport delta --kafka-topic {topic} --rate 1 --message-size 2000000"))
+            .run();
+    both.exits(1).check(both.stderr.contains("error: cannot write to the topic"), "Kafka wasn't tried out");
+    both.check(!both.files().iter().any(|name| name.ends_with(".json")), "a rate was run");
+
+    let end = broker.end(&topic);
+    owner.commit_transaction(TIMEOUT).unwrap();
+    wait_for("the commit marker", || (broker.end(&topic) > end).then_some(()));
+    let member = kafka(&format!("consumer --kafka-topic {topic} --subscription {topic}")).run();
+    assert_eq!(account(&member.exits(0).event("consumed")), [1000, 0, 0, 0]);
 }
 
 #[test]

@@ -187,7 +187,7 @@ impl SetupArgs {
         let run = RunArgs { warmup_seconds, measured_seconds, ..run };
         let mut info = RunInfo { run, store: cluster.describe(), ..config.info };
         (info.store_model, info.faults, info.delays) = Default::default();
-        let (kafka, transport) = cluster.open(&info).await?;
+        let (kafka, transport) = cluster.open(&info, config.output.keep_data).await?;
         Ok(Side { config: Config { info: RunInfo { kafka: Some(kafka), ..info }, ..config }, transport })
     }
 }

@@ -29,7 +29,11 @@ impl Cluster {
         match *self {}
     }
 
-    pub(crate) async fn open(&self, _: &RunInfo) -> Result<(KafkaInfo, Box<dyn Transport>), Failure> {
+    pub(crate) async fn open(
+        &self,
+        _: &RunInfo,
+        _: bool,
+    ) -> Result<(KafkaInfo, Box<dyn Transport>), Failure> {
         match *self {}
     }
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use futures::future::try_join_all;
-use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, ResourceSpecifier, TopicReplication, TopicResult};
+use futures::future::join_all;
+use rdkafka::admin::{AdminClient, AdminOptions, ResourceSpecifier, TopicResult};
 use rdkafka::client::DefaultClientContext;
 use rdkafka::consumer::{BaseConsumer, Consumer, ConsumerContext};
 use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode as Code};
@@ -13,7 +13,10 @@ use rdkafka::{ClientContext, Offset, TopicPartitionList};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::client::{Client, RETRY_PAUSE, TIMEOUT, advice, blocking, cannot, code_of, is_refusal, lock};
+use super::client::{
+    Client, RETRY_PAUSE, Refusal, TIMEOUT, advice, blocking, cannot, code_of, is_refusal, lock,
+};
+use super::create::create_topic;
 use super::names::PREFIX;
 use super::settings::Settings;
 use crate::exit::Failure;
@@ -21,6 +24,9 @@ use crate::model::kafka::KafkaInfo;
 
 /// How long one attempt at a question may take.
 pub(super) const ATTEMPT: Duration = Duration::from_secs(2);
+
+/// By default, a cluster lists a broker for 9 s after its end.
+const LISTED_WHEN_DOWN: Duration = Duration::from_secs(12);
 
 /// An offset for each partition.
 pub(super) type Offsets = BTreeMap<i32, i64>;
@@ -42,7 +48,8 @@ impl ConsumerContext for LastError {}
 
 /// The shape of a topic.
 pub(super) struct Layout {
-    pub(super) partitions: usize,
+    /// The broker that leads each partition.
+    pub(super) leaders: Vec<i32>,
     pub(super) replicas: usize,
 }
 
@@ -89,24 +96,37 @@ impl Probe {
 
     /// The ids of the brokers. Fails unless each takes connections at the address that it advertises.
     pub(super) async fn brokers(&self) -> Result<Vec<i32>, Failure> {
+        let deadline = Instant::now() + LISTED_WHEN_DOWN;
+        loop {
+            let reached = self.reach_brokers().await?;
+            // One of several may just have stopped.
+            let may_be_down = reached.iter().any(Result::is_ok) && reached.iter().any(Result::is_err);
+            if !may_be_down || Instant::now() >= deadline {
+                return reached.into_iter().collect();
+            }
+            sleep(ATTEMPT).await;
+        }
+    }
+
+    async fn reach_brokers(&self) -> Result<Vec<Result<i32, Failure>>, Failure> {
         let brokers = self.ask("reach Kafka", |client| {
             // Without a name, the answer would list every topic.
             let metadata = client.fetch_metadata(Some(PREFIX), ATTEMPT)?;
             let brokers = metadata.brokers().iter();
             Ok(brokers.map(|one| (one.id(), one.host().to_owned(), one.port() as u16)).collect::<Vec<_>>())
         });
-        try_join_all(brokers.await?.into_iter().map(|(id, host, port)| async move {
+        Ok(join_all(brokers.await?.into_iter().map(|(id, host, port)| async move {
             let why = match timeout(2 * ATTEMPT, TcpStream::connect((host.as_str(), port))).await {
                 Ok(Ok(_)) => return Ok(id),
                 Ok(Err(error)) => error.to_string(),
                 Err(_) => "no answer".to_owned(),
             };
             Err(Failure::runtime(format!(
-                "broker {id} advertises {host}:{port}, which can't be reached from here: {why}; correct its \
-                 advertised.listeners"
+                "broker {id} advertises {host}:{port}, which can't be reached from here: {why}; open the way \
+                 there, or correct its advertised.listeners"
             )))
         }))
-        .await
+        .await)
     }
 
     /// Waits for a topic that is unknown, since a new one takes a moment to reach every broker.
@@ -121,14 +141,15 @@ impl Probe {
             let partitions = topic.map(|topic| topic.partitions()).unwrap_or_default();
             let replicas = partitions.iter().map(|partition| partition.replicas().len()).min();
             let replicas = replicas.ok_or(KafkaError::MetadataFetch(Code::UnknownTopicOrPartition))?;
-            Ok(Layout { partitions: partitions.len(), replicas })
+            let leaders: BTreeMap<_, _> = partitions.iter().map(|one| (one.id(), one.leader())).collect();
+            Ok(Layout { leaders: leaders.into_values().collect(), replicas })
         })
         .await
     }
 
     /// Where each partition has its [`Offset::Beginning`] or [`Offset::End`]. Waits until each has a leader.
     pub(super) async fn offsets(&self, topic: &str, which: Offset) -> Result<Offsets, Failure> {
-        let (name, partitions) = (topic.to_owned(), 0..self.layout(topic).await?.partitions as i32);
+        let (name, partitions) = (topic.to_owned(), 0..self.layout(topic).await?.leaders.len() as i32);
         let question = move |client: &BaseConsumer<_>| offsets(client, &name, partitions.clone(), which);
         self.ask(&format!("use the topic `{topic}`"), question).await
     }
@@ -189,16 +210,17 @@ impl Admin {
         name: &str,
         info: &KafkaInfo,
         is_trial: bool,
-    ) -> Result<(), Code> {
-        let replication = TopicReplication::Fixed(info.replication_factor as i32);
-        let topic = NewTopic::new(name, info.partitions as i32, replication).set("cleanup.policy", "delete");
-        only(self.0.create_topics([&topic], &options().validate_only(is_trial)).await)
+    ) -> Result<(), Refusal> {
+        let (name, shape) = (name.to_owned(), (info.partitions, info.replication_factor));
+        blocking(&self.0, move |admin| create_topic(admin, &name, shape, is_trial)).await
     }
 
-    pub(super) async fn delete_topic(&self, name: &str) -> Result<(), Failure> {
+    pub(super) async fn delete_topic(&self, name: &str) -> Result<(), Code> {
         match only(self.0.delete_topics(&[name], &options()).await) {
-            Ok(()) | Err(Code::UnknownTopicOrPartition) => Ok(()),
-            Err(code) => Err(cannot(&format!("delete the topic `{name}`"), code)),
+            Err(Code::UnknownTopicOrPartition) => Ok(()),
+            // The version of the request that librdkafka sends has no code for it.
+            Err(Code::InvalidRequest) => Err(Code::TopicDeletionDisabled),
+            deleted => deleted,
         }
     }
 
@@ -222,6 +244,10 @@ impl Admin {
         let entries = described.into_iter().flatten().flatten().flat_map(|resource| resource.entries);
         entries.filter_map(|entry| Some((entry.name, entry.value?))).collect()
     }
+}
+
+pub(super) fn cannot_delete(topic: &str, code: Code) -> Failure {
+    cannot(&format!("delete the topic `{topic}`"), code)
 }
 
 fn options() -> AdminOptions {

@@ -1,5 +1,6 @@
 //! What all clients share: how they are made and closed, and how their errors are worded.
 
+use std::fmt;
 use std::ops::Deref;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::time::Duration;
@@ -85,18 +86,44 @@ pub(super) fn is_refusal(code: Code) -> bool {
     )
 }
 
+/// An error, with the broker's own words if it had any.
+pub(super) struct Refusal {
+    pub(super) code: Code,
+    pub(super) said: String,
+}
+
+impl From<Code> for Refusal {
+    fn from(code: Code) -> Self {
+        Self { code, said: String::new() }
+    }
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { code, said } = self;
+        // Without words of the broker, librdkafka describes the code.
+        if code.to_string().contains(said) { code.fmt(f) } else { write!(f, "{code}: \"{said}\"") }
+    }
+}
+
 /// The failure to do `what`, with the next step.
-pub(super) fn cannot(what: &str, code: Code) -> Failure {
-    Failure::runtime(format!("cannot {what}: {code}; {}", advice(code)))
+pub(super) fn cannot(what: &str, refusal: impl Into<Refusal>) -> Failure {
+    let refusal = refusal.into();
+    Failure::runtime(format!("cannot {what}: {refusal}; {}", advice(refusal.code)))
 }
 
 pub(super) fn advice(code: Code) -> &'static str {
     match code {
         Code::Authentication => "check sasl.mechanism, sasl.username and sasl.password",
         Code::SSL => "check security.protocol, and give the broker's CA as ssl.ca.location",
-        Code::TopicAuthorizationFailed | Code::ClusterAuthorizationFailed | Code::PolicyViolation => {
+        Code::TopicAuthorizationFailed | Code::ClusterAuthorizationFailed => {
             "ask for the permission, or name a topic that you may read and write with --kafka-topic"
         }
+        Code::PolicyViolation => {
+            "give the --kafka-partitions and --kafka-replication-factor that the cluster allows, or a --kafka-topic"
+        }
+        Code::InvalidPartitions => "give fewer --kafka-partitions",
+        Code::TopicDeletionDisabled => "the cluster has delete.topic.enable=false",
         Code::GroupAuthorizationFailed | Code::InconsistentGroupProtocol => {
             "give a --subscription that you may use, and that no other program does"
         }
@@ -108,9 +135,15 @@ pub(super) fn advice(code: Code) -> &'static str {
         Code::InvalidReplicationFactor | Code::NotEnoughReplicas => {
             "--kafka-replication-factor must be between min.insync.replicas and the number of brokers"
         }
-        Code::InvalidRecord => "use a topic that isn't compacted and has no schema",
+        Code::InvalidRecord | Code::InvalidDifferentRecord => {
+            "use a topic that isn't compacted and has no schema"
+        }
         Code::InvalidSessionTimeout => "give a session.timeout.ms that the broker allows",
         Code::MessageTimedOut => "check the brokers and min.insync.replicas",
-        _ => "check the brokers, their advertised.listeners, --kafka-bootstrap and security.protocol",
+        // The codes of the client itself are negative.
+        code if (code as i32) < Code::Unknown as i32 => {
+            "check the brokers, --kafka-bootstrap and security.protocol"
+        }
+        _ => "the broker's log may say more",
     }
 }

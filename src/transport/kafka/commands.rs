@@ -5,18 +5,14 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use rdkafka::Offset;
-use rdkafka::error::RDKafkaErrorCode as Code;
 
-use super::admin::{Admin, Offsets, Probe};
-use super::client::{TIMEOUT, cannot};
+use super::admin::{Admin, Offsets, Probe, cannot_delete};
 use super::names::{is_bench_group, is_bench_topic};
-use super::{Cluster, KafkaTopic, TopicReceiver, TopicSender, Topics};
+use super::{Cluster, Topics};
 use crate::exit::{Failure, interrupted};
 use crate::model::config::defaults;
 use crate::output::console::say;
 use crate::system::signals;
-use crate::transport::{Receiver, Sender};
-use s3mq_clock::Anchor;
 
 /// A topic that grows within this time belongs to a running bench.
 const WATCH: Duration = Duration::from_secs(2);
@@ -26,25 +22,15 @@ impl Cluster {
     pub(crate) async fn check(&self) -> Result<(), Failure> {
         let topics = Topics::open(self, 0).await?;
         say(&format!("ok  {}: every broker is reachable ({})", self.describe(), topics.info.brokers));
-        let tried = signals::watch(false)?.run_until_cancelled(self.write_and_read(&topics)).await;
+        topics.check_deletion("give --kafka-topic").await?;
+        let tried =
+            signals::watch(false)?.run_until_cancelled(topics.write_and_read(&defaults(), None)).await;
         tried.unwrap_or_else(|| Err(interrupted())).and(topics.delete_unused().await)?;
+        say(&format!("ok  every partition can be written and read ({})", topics.info.partitions));
         if self.args.kafka_topic.is_none() {
             say("ok  a topic can be created and deleted");
         }
         say(&format!("durability: {}", topics.info.durability));
-        Ok(())
-    }
-
-    async fn write_and_read(&self, topics: &Topics) -> Result<(), Failure> {
-        let topic = KafkaTopic { settings: self.settings.clone(), address: topics.provide().await? };
-        let mut receiver = TopicReceiver::open(&topic, &defaults(), &Anchor::now()).await?;
-        TopicSender::open(&topic, 1).await?.finish().await?;
-        // Each partition has the end of an empty stream.
-        for _ in 0..topics.info.partitions {
-            let received = tokio::time::timeout(TIMEOUT, receiver.next()).await;
-            received.map_err(|_| cannot("read what was written", Code::OperationTimedOut))??;
-        }
-        say(&format!("ok  every partition can be written and read ({})", topics.info.partitions));
         Ok(())
     }
 
@@ -75,7 +61,7 @@ impl Cluster {
             let admin = Admin::new(&self.settings)?;
             // The answer may have taken long.
             for name in &idle(&probe, topics, &before).await {
-                admin.delete_topic(name).await?;
+                admin.delete_topic(name).await.map_err(|code| cannot_delete(name, code))?;
                 say(&format!("deleted the topic {name}"));
             }
             for name in &groups {

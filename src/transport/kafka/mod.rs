@@ -5,8 +5,12 @@
 mod admin;
 mod client;
 mod commands;
+mod create;
+mod limits;
 mod names;
+mod partitions;
 mod progress;
+mod properties;
 mod receiver;
 mod record;
 mod sender;
@@ -16,6 +20,7 @@ mod topics;
 use std::io;
 
 use async_trait::async_trait;
+use rdkafka::admin::ResourceSpecifier;
 use tokio_util::sync::CancellationToken;
 
 use super::{ReceiverOf, Report, Topic, Transport};
@@ -24,8 +29,10 @@ use crate::model::config::{ConsumerArgs, ProducerArgs};
 use crate::model::events::Event;
 use crate::model::kafka::{KafkaArgs, KafkaInfo};
 use crate::model::result::RunInfo;
+use crate::output::console::warn;
 use s3mq_clock::Anchor;
 
+use admin::{Admin, Probe};
 use names::Address;
 use receiver::TopicReceiver;
 use sender::TopicSender;
@@ -77,10 +84,22 @@ impl Cluster {
     }
 
     /// Tries the cluster out for a bench, without changing anything.
-    pub(crate) async fn open(&self, info: &RunInfo) -> Result<(KafkaInfo, Box<dyn Transport>), Failure> {
+    pub(crate) async fn open(
+        &self,
+        info: &RunInfo,
+        keeps_data: bool,
+    ) -> Result<(KafkaInfo, Box<dyn Transport>), Failure> {
         let run = &info.run;
         let members = if run.subscription.subscription.is_some() { run.processes.consumers } else { 0 };
         let topics = Topics::open(self, members).await?;
+        if !keeps_data {
+            topics
+                .check_deletion("give --kafka-topic, or --keep-data to leave a topic for each rate")
+                .await?;
+        }
+        let records = info.payload_file.as_ref().map(|file| (file.records, file.mean_bytes));
+        let compression = topics.compression.as_deref();
+        compression.and_then(|by| info.message.compression_warning(by, records)).inspect(|text| warn(text));
         Ok((topics.info.clone(), Box::new(topics)))
     }
 
@@ -102,7 +121,18 @@ impl Topic for KafkaTopic {
     type Error = ReceiveError;
 
     async fn sender(&self, args: &ProducerArgs, _: &Anchor) -> Result<TopicSender, Failure> {
-        TopicSender::open(self, args.producer_id).await
+        // A bench has done this for its producers.
+        if self.address.is_of_a_bench() {
+            return TopicSender::open(self, args.producer_id).await;
+        }
+        Probe::new(&self.settings)?.layout(&self.address.topic).await?;
+        let configuration =
+            Admin::new(&self.settings)?.configuration(ResourceSpecifier::Topic(&self.address.topic)).await;
+        let compression =
+            self.settings.compression(&configuration).filter(|_| args.payload_file.payload_file.is_none());
+        compression.and_then(|by| args.message.compression_warning(&by, None)).inspect(|text| warn(text));
+        let topic = Self { settings: self.settings.fitted_to(&configuration), address: self.address.clone() };
+        TopicSender::open(&topic, args.producer_id).await
     }
 
     async fn receiver(

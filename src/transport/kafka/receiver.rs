@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::admin::{ATTEMPT, Offsets, Probe, offsets};
 use super::client::{Client, RETRY_PAUSE, blocking, cannot, code_of, is_refusal};
+use super::limits::{Watch, watched};
 use super::names::Address;
 use super::progress::{Partitions, Progress, of_list, to_list};
 use super::record::{Kind, Records, Tag};
@@ -28,6 +29,7 @@ use crate::exit::Failure;
 use crate::measure::Follows;
 use crate::model::config::ConsumerArgs;
 use crate::model::events::{Activity, Ended, SubscriptionSummary};
+use crate::model::kafka::KafkaLimits;
 use crate::output::console::warn;
 use crate::output::metrics;
 use crate::transport::{Closed, EndOfStream, Health, Lost, Received, Receiver, Seen, Until};
@@ -38,7 +40,7 @@ use s3mq_queue::StartAt;
 const MAX_RECORDS: usize = 256;
 const MAX_BYTES: usize = 256 << 10;
 
-type Shared = Arc<Client<StreamConsumer<Rebalances>>>;
+type Shared = Arc<Client<StreamConsumer<Callbacks>>>;
 
 pub(super) struct TopicReceiver {
     /// Dropped before the client, which then leaves its group without us.
@@ -67,6 +69,7 @@ struct Reading {
     assigned: Partitions,
     /// Where the partitions ended when the consumer began, or went on after its pause.
     backlog: Offsets,
+    watch: Arc<Watch>,
 }
 
 impl Reading {
@@ -78,6 +81,10 @@ impl Reading {
 impl Health for Reading {
     fn has_backlog(&self) -> bool {
         self.is_behind(&self.assigned)
+    }
+
+    fn limits(&self) -> KafkaLimits {
+        self.watch.limits()
     }
 }
 
@@ -112,19 +119,21 @@ impl TopicReceiver {
             None if address.is_of_a_bench() || starts.values().all(|offset| *offset == 0) => Follows::All,
             None => Follows::FromTheFirst,
         };
-        let (context, rebalances) = mpsc::unbounded_channel();
+        let (to_receiver, rebalances) = mpsc::unbounded_channel();
+        let watch = Arc::new(Watch::new(settings));
+        let context = Callbacks { to_receiver, watch: watch.clone() };
         // librdkafka wants a group's name even from a consumer that never joins or commits.
         let name = group.as_deref().unwrap_or("s3mq");
         let at = |(partition, offset)| (partition, Progress { offset, ..Progress::default() });
         let mut receiver = Self {
             rebalances,
             change: None,
-            client: Client::new(settings.config().set("group.id", name), Rebalances(context))?,
+            client: Client::new(watched(settings, 1, starts.len()).set("group.id", name), context)?,
             address: address.clone(),
             anchor: anchor.clone(),
             follows,
             starts: starts.into_iter().map(at).collect(),
-            reading: Reading { assigned: Partitions::new(), backlog },
+            reading: Reading { assigned: Partitions::new(), backlog, watch },
             fetched: VecDeque::new(),
             has_joined: false,
             is_through: false,
@@ -257,6 +266,21 @@ impl TopicReceiver {
         Ok(received)
     }
 
+    /// Moves past the markers of others' transactions, which have offsets but aren't delivered.
+    fn pass_markers(&mut self) {
+        // Otherwise the client is ahead by records that are still to be counted.
+        if !self.fetched.is_empty() || self.change.is_some() {
+            return;
+        }
+        for position in self.client.position().unwrap_or_default().elements() {
+            if let (Some(progress), Offset::Offset(offset)) =
+                (self.reading.assigned.get_mut(&position.partition()), position.offset())
+            {
+                progress.offset = progress.offset.max(offset);
+            }
+        }
+    }
+
     /// What a member has to commit.
     fn positions(&self) -> Option<TopicPartitionList> {
         let list = to_list(&self.address.topic, &self.reading.assigned).ok();
@@ -365,6 +389,7 @@ impl Receiver for TopicReceiver {
 
     async fn has_all(&mut self, until: Until, seen: Seen) -> Result<bool, ReceiveError> {
         if seen.is_tick {
+            self.pass_markers();
             self.commit();
             let is_open = self.reading.assigned.values().any(|one| !one.open_streams.is_empty());
             self.is_awaiting.store(is_open || !self.has_joined || self.reading.has_backlog(), Relaxed);
@@ -430,11 +455,18 @@ enum Rebalance {
 }
 
 /// Leaves a rebalance to the receiver, which first delivers what it has fetched.
-struct Rebalances(mpsc::UnboundedSender<Rebalance>);
+struct Callbacks {
+    to_receiver: mpsc::UnboundedSender<Rebalance>,
+    watch: Arc<Watch>,
+}
 
-impl ClientContext for Rebalances {}
+impl ClientContext for Callbacks {
+    fn stats_raw(&self, statistics: &[u8]) {
+        self.watch.take(statistics);
+    }
+}
 
-impl ConsumerContext for Rebalances {
+impl ConsumerContext for Callbacks {
     fn rebalance(&self, client: &BaseConsumer<Self>, event: RDKafkaRespErr, list: &mut TopicPartitionList) {
         let rebalance = match event {
             RDKafkaRespErr::RD_KAFKA_RESP_ERR__ASSIGN_PARTITIONS => {
@@ -442,7 +474,7 @@ impl ConsumerContext for Rebalances {
             }
             _ => Rebalance::Revoke,
         };
-        if self.0.send(rebalance).is_err() {
+        if self.to_receiver.send(rebalance).is_err() {
             let _ = client.unassign();
         }
     }

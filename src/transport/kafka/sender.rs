@@ -5,66 +5,87 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use rdkafka::ClientContext;
 use rdkafka::error::RDKafkaErrorCode as Code;
 use rdkafka::producer::{BaseRecord, DeliveryResult, Producer, ProducerContext, ThreadedProducer};
+use rdkafka::{ClientContext, Message};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::KafkaTopic;
 use super::admin::Probe;
 use super::client::{Client, TIMEOUT, cannot, code_of, lock};
+use super::limits::{Watch, watched};
 use super::names::Address;
+use super::partitions::{self, hash};
 use super::record::{Kind, Tag, Writer};
-use super::settings::Settings;
+use super::settings::STICKY_MS;
 use crate::exit::Failure;
 use crate::measure::Latencies;
 use crate::model::events::StoreStalls;
-use crate::output::console::warn;
+use crate::model::kafka::KafkaLimits;
 use crate::transport::{Acknowledged, Appended, Batch, Health, Sender, Sent, Traffic};
 use s3mq_clock::monotonic_ns;
 
-/// Messages without a key go to one partition for so long, as they do with librdkafka's partitioner.
-const STICKY_NS: u64 = 10_000_000;
 /// So many messages share a reading of the clock, and the acknowledgement of the first is timed.
 const CHUNK: usize = 1_000;
 /// The pause between two looks at a queue that is full, or is to be empty.
 const QUEUE_PAUSE: Duration = Duration::from_millis(1);
-/// From this round trip on, the user is told that the client may add another.
-const LONG_ROUND_TRIP_MS: f64 = 10.0;
 
 pub(crate) struct TopicSender {
-    client: Arc<Client<ThreadedProducer<Reports>>>,
-    settings: Settings,
+    clients: Vec<Arc<Client<ThreadedProducer<Callbacks>>>>,
+    /// Which of them writes to each partition.
+    client_of: Vec<usize>,
+    reports: Arc<Reports>,
     address: Address,
     writer: Writer,
     /// Messages sent to each partition.
     counts: Vec<u64>,
     /// The partition for messages without a key, and until when.
     sticky: (usize, u64),
-    /// Messages and markers that the client has taken.
-    records: u64,
-    data_bytes: u64,
+    /// Messages and markers that the clients have taken.
+    taken: Amount,
+    /// How much of that was acknowledged at the last look.
+    acknowledged: Amount,
+    /// How much all clients together may hold.
+    queue: Amount,
     batches: watch::Sender<u64>,
     cold_open: Duration,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Amount {
+    records: u64,
+    bytes: u64,
 }
 
 impl TopicSender {
     pub(super) async fn open(topic: &KafkaTopic, producer_id: i32) -> Result<Self, Failure> {
         let began = Instant::now();
-        let client = Client::new(&topic.settings.config(), Reports::default())?;
-        let probe = Probe::new(&topic.settings)?;
-        probe.brokers().await?;
-        let partitions = probe.layout(&topic.address.topic).await?.partitions;
+        let (settings, reports) = (&topic.settings, Arc::<Reports>::default());
+        let probe = Probe::new(settings)?;
+        let brokers = probe.brokers().await?.len();
+        let client_of = partitions::clients(&probe.layout(&topic.address.topic).await?.leaders, brokers);
+        let (partitions, clients) = (client_of.len(), client_of.iter().max().map_or(1, |last| last + 1));
+        let config = watched(settings, clients, partitions);
+        let client =
+            |_| Client::new(&config, Callbacks { reports: reports.clone(), watch: Watch::new(settings) });
+        // To librdkafka, 0 is no limit.
+        let limit =
+            |key| settings.get(key).parse::<u32>().ok().filter(|limit| *limit > 0).unwrap_or(u32::MAX);
         let mut sender = Self {
-            client,
-            settings: topic.settings.clone(),
+            clients: (0..clients).map(client).collect::<Result<_, _>>()?,
+            client_of,
+            reports,
             address: topic.address.clone(),
             writer: Writer(producer_id, rand::random()),
             counts: vec![0; partitions],
             sticky: (producer_id.unsigned_abs() as usize, 0),
-            records: 0,
-            data_bytes: 0,
+            taken: Amount::default(),
+            acknowledged: Amount::default(),
+            queue: Amount {
+                records: limit("queue.buffering.max.messages").into(),
+                bytes: u64::from(limit("queue.buffering.max.kbytes")) << 10,
+            },
             batches: watch::Sender::new(0),
             cold_open: Duration::ZERO,
         };
@@ -72,22 +93,33 @@ impl TopicSender {
         timeout(TIMEOUT, sender.mark(Kind::Begin))
             .await
             .map_err(|_| sender.failure(Code::MessageTimedOut))??;
-        Ok(Self { cold_open: began.elapsed(), ..sender })
+        sender.cold_open = began.elapsed();
+        Ok(sender)
     }
 
     fn failure(&self, code: Code) -> Failure {
-        let code = self.client.client().fatal_error().map_or(code, |(cause, _)| cause);
-        cannot(&format!("write to the topic `{}`", self.address.topic), code)
+        let fatal = self.clients.iter().find_map(|client| client.client().fatal_error());
+        cannot(
+            &format!("write to the topic `{}`", self.address.topic),
+            fatal.map_or(code, |(cause, _)| cause),
+        )
     }
 
     /// How many records await their acknowledgement. Fails if one was refused.
-    fn outstanding(&self) -> Result<u64, Failure> {
-        let reports = self.client.context();
-        let outstanding = self.records - reports.acknowledged.load(Ordering::Acquire);
-        reports.failed.get().map_or(Ok(outstanding), |code| Err(self.failure(*code)))
+    fn outstanding(&mut self) -> Result<u64, Failure> {
+        let Reports { records, bytes, failed, .. } = &*self.reports;
+        self.acknowledged =
+            Amount { records: records.load(Ordering::Acquire), bytes: bytes.load(Ordering::Relaxed) };
+        let outstanding = self.taken.records - self.acknowledged.records;
+        failed.get().map_or(Ok(outstanding), |code| Err(self.failure(*code)))
     }
 
-    /// Gives the client a record. Returns false if its queue is full.
+    fn is_full(&self) -> bool {
+        self.taken.records - self.acknowledged.records >= self.queue.records
+            || self.taken.bytes - self.acknowledged.bytes >= self.queue.bytes
+    }
+
+    /// Gives the partition's client a record. Returns false if its queue is full.
     fn offer(&mut self, partition: usize, kind: Kind, content: Content<'_>) -> Result<bool, Failure> {
         let Content { key, value, due_us, timed_from_ns } = content;
         let tag =
@@ -101,8 +133,11 @@ impl TopicSender {
             headers: Some(tag.headers()),
             delivery_opaque: timed_from_ns as usize,
         };
-        match self.client.send(record).map_err(|(error, _)| code_of(&error)) {
-            Ok(()) => self.records += 1,
+        match self.clients[self.client_of[partition]].send(record).map_err(|(error, _)| code_of(&error)) {
+            Ok(()) => {
+                self.taken =
+                    Amount { records: self.taken.records + 1, bytes: self.taken.bytes + value.len() as u64 }
+            }
             Err(Code::QueueFull) => return self.outstanding().map(|_| false),
             Err(code) => return Err(self.failure(code)),
         }
@@ -110,27 +145,18 @@ impl TopicSender {
     }
 
     async fn enqueue(&mut self, partition: usize, kind: Kind, content: Content<'_>) -> Result<(), Failure> {
+        while self.is_full() && self.outstanding().map(|_| self.is_full())? {
+            sleep(QUEUE_PAUSE).await;
+        }
         let mut was_empty = false;
         while !self.offer(partition, kind, content)? {
             if was_empty {
                 return Err(self.failure(Code::MessageSizeTooLarge));
             }
             sleep(QUEUE_PAUSE).await;
-            was_empty = self.client.in_flight_count() == 0;
+            was_empty = self.clients[self.client_of[partition]].in_flight_count() == 0;
         }
         Ok(())
-    }
-
-    /// librdkafka limits an idempotent producer to five messages in flight where Kafka allows five requests.
-    fn warn_of_distance(&self) {
-        let fastest_ms = lock(&self.client.context().times).fastest_ns.unwrap_or(0) as f64 / 1e6;
-        let linger_ms = self.settings.get("linger.ms").parse().unwrap_or(0.0);
-        if self.settings.get("enable.idempotence") == "true" && fastest_ms - linger_ms >= LONG_ROUND_TRIP_MS {
-            warn(&format!(
-                "Kafka took at least {fastest_ms:.0} ms to acknowledge, and with idempotence librdkafka may hold a \
-                 message back for as long again; measure with --kafka-config enable.idempotence=false too"
-            ));
-        }
     }
 
     /// Sends a marker to each partition, and waits until everything is acknowledged.
@@ -154,14 +180,23 @@ struct Content<'a> {
     timed_from_ns: u64,
 }
 
-/// CRC-32, as in librdkafka's default partitioner.
-fn hash(key: &str) -> usize {
-    let mut crc = flate2::Crc::new();
-    crc.update(key.as_bytes());
-    crc.sum() as usize
+impl Drop for TopicSender {
+    /// Each client takes a moment to close.
+    fn drop(&mut self) {
+        std::thread::scope(|scope| {
+            for client in self.clients.drain(..) {
+                scope.spawn(move || drop(client));
+            }
+        });
+    }
 }
 
-impl Health for TopicSender {}
+impl Health for TopicSender {
+    fn limits(&self) -> KafkaLimits {
+        let limits = self.clients.iter().map(|client| client.context().watch.limits());
+        limits.fold(KafkaLimits::default(), KafkaLimits::and)
+    }
+}
 
 #[async_trait]
 impl Sender for TopicSender {
@@ -182,33 +217,29 @@ impl Sender for TopicSender {
         for index in 0..batch.len() {
             let timed_from_ns = if index % CHUNK == 0 { monotonic_ns() } else { 0 };
             if timed_from_ns > self.sticky.1 {
-                self.sticky = (self.sticky.0 + 1, timed_from_ns + STICKY_NS);
+                self.sticky = (self.sticky.0 + 1, timed_from_ns + STICKY_MS * 1_000_000);
             }
             let (key, value, due_us) = (batch.key(index), batch.message(index), batch.due_us(index));
             let partition = key.map_or(self.sticky.0, hash) % self.counts.len();
             self.enqueue(partition, Kind::Message, Content { key, value, due_us, timed_from_ns }).await?;
             self.counts[partition] += 1;
         }
-        self.data_bytes += batch.bytes() as u64;
         Ok(())
     }
 
     fn acknowledged(&mut self) -> Acknowledged {
-        let commit_times = std::mem::take(&mut lock(&self.client.context().times).latencies);
+        let commit_times = std::mem::take(&mut lock(&self.reports.times).latencies);
         Acknowledged { commit_times, marks: Vec::new() }
     }
 
     async fn finish(mut self) -> Result<Sent, Failure> {
         self.mark(Kind::End).await?;
-        if self.writer.0 <= 1 {
-            self.warn_of_distance();
-        }
-        let stalls = lock(&self.client.context().times).stalls;
+        let stalls = lock(&self.reports.times).stalls;
         Ok(Sent {
             by: self.writer.stream(0),
             appended: Appended {
                 messages: self.counts.iter().sum(),
-                data_bytes: self.data_bytes,
+                data_bytes: self.taken.bytes,
                 ..Appended::default()
             },
             acknowledged: self.acknowledged(),
@@ -220,28 +251,45 @@ impl Sender for TopicSender {
     }
 }
 
-/// Takes the client's delivery reports.
+/// The delivery reports of all clients.
 #[derive(Default)]
 struct Reports {
-    acknowledged: AtomicU64,
+    /// What was acknowledged.
+    records: AtomicU64,
+    bytes: AtomicU64,
     failed: OnceLock<Code>,
     times: Mutex<Times>,
 }
 
-impl ClientContext for Reports {}
+struct Callbacks {
+    reports: Arc<Reports>,
+    watch: Watch,
+}
 
-impl ProducerContext for Reports {
+impl ClientContext for Callbacks {
+    fn stats_raw(&self, statistics: &[u8]) {
+        self.watch.take(statistics);
+    }
+}
+
+impl ProducerContext for Callbacks {
     type DeliveryOpaque = usize;
 
     fn delivery(&self, result: &DeliveryResult<'_>, timed_from_ns: usize) {
-        if let Err((error, _)) = result {
-            self.failed.get_or_init(|| code_of(error));
-            return;
+        let Reports { records, bytes, failed, times } = &*self.reports;
+        match result {
+            Ok(record) => {
+                if timed_from_ns > 0 {
+                    lock(times).record(timed_from_ns as u64);
+                }
+                bytes.fetch_add(record.payload().map_or(0, <[u8]>::len) as u64, Ordering::Relaxed);
+                records.fetch_add(1, Ordering::Release);
+            }
+            // Without the broker's words: librdkafka 2.16 has freed those of `rd_kafka_message_produce_errstr` by now.
+            Err((error, _)) => {
+                failed.get_or_init(|| code_of(error));
+            }
         }
-        if timed_from_ns > 0 {
-            lock(&self.times).record(timed_from_ns as u64, monotonic_ns());
-        }
-        self.acknowledged.fetch_add(1, Ordering::Release);
     }
 }
 
@@ -249,16 +297,16 @@ impl ProducerContext for Reports {
 #[derive(Default)]
 struct Times {
     latencies: Latencies,
-    fastest_ns: Option<u64>,
     last_ns: u64,
     stalls: StoreStalls,
 }
 
 impl Times {
-    fn record(&mut self, sent_ns: u64, now_ns: u64) {
+    fn record(&mut self, sent_ns: u64) {
+        // Read under the lock, so that it isn't before that of another client's report.
+        let now_ns = monotonic_ns();
         self.latencies.record(((now_ns - sent_ns) / 1_000) as i64, 1);
         let silence = Duration::from_nanos(now_ns - sent_ns.max(self.last_ns));
-        self.fastest_ns = Some(self.fastest_ns.unwrap_or(u64::MAX).min(now_ns - sent_ns));
         self.last_ns = now_ns;
         if silence >= StoreStalls::threshold(Duration::ZERO) {
             self.stalls.count += 1;

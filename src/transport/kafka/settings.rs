@@ -3,18 +3,20 @@
 use std::collections::BTreeMap;
 
 use rdkafka::ClientConfig;
-use rdkafka::error::KafkaError;
 
+use super::properties::{self, Entry};
 use crate::exit::Failure;
-use crate::model::kafka::{KafkaArgs, Property, is_secret};
+use crate::model::kafka::{BATCH_SIZES, KafkaArgs, LATER_DEFAULTS, is_secret};
 
 type Properties = BTreeMap<String, String>;
 
 /// Gives a child the properties of its connection, as a JSON object.
 const VARIABLE: &str = "S3MQ_KAFKA_CONNECTION";
-const BOOTSTRAP: &str = "bootstrap.servers";
+pub(super) const BOOTSTRAP: &str = "bootstrap.servers";
+/// Messages without a key go to one partition for so long, as they do with librdkafka's partitioner.
+pub(super) const STICKY_MS: u64 = 10;
 
-/// docs/kafka.md gives the reason for each.
+/// With [`LATER_DEFAULTS`]. docs/kafka.md gives the reason for each.
 const DEFAULTS: [(&str, &str); 13] = [
     ("acks", "all"),
     ("client.id", "s3mq"),
@@ -54,20 +56,23 @@ pub(super) struct Settings(Properties);
 
 impl Settings {
     pub(super) fn of(args: &KafkaArgs) -> Result<Self, Failure> {
-        let mut all: Properties = DEFAULTS.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        let mut given = Vec::new();
         if let Some(path) = &args.kafka_properties {
-            let text = std::fs::read_to_string(path).map_err(|error| error.to_string());
-            let wrong = |error| Failure::usage(format!("--kafka-properties {}: {error}", path.display()));
-            all.extend(text.and_then(|text| parse_file(&text)).map_err(wrong)?);
+            // The file may serve other programs too.
+            given.extend(properties::of_file(path)?.into_iter().filter(|entry| !is_reserved(&entry.key)));
         }
-        for property in &args.kafka_config {
-            let wrong = |error| Failure::usage(format!("--kafka-config: {error}"));
-            let (key, value) = parse(property).map_err(wrong)?;
-            if is_reserved(&key) {
-                return Err(wrong(format!("s3mq decides {key} itself; leave it out")));
+        for entry in properties::of_flags(&args.kafka_config)? {
+            if is_reserved(&entry.key) {
+                return Err(entry.wrong(format!("s3mq decides {} itself; leave it out", entry.key)));
             }
-            all.insert(key, value);
+            given.push(entry);
         }
+        let defaults = DEFAULTS.iter().chain(&LATER_DEFAULTS);
+        let mut all: Properties = defaults.map(|&(key, value)| (key.to_owned(), value.to_owned())).collect();
+        all.extend(given.iter().map(|entry| (entry.key.clone(), entry.value.clone())));
+        // First, since correcting anything else would be in vain.
+        properties::check_mechanism(&all)?;
+        given.iter().try_for_each(Entry::check)?;
         all.extend(args.kafka_bootstrap.clone().map(|brokers| (BOOTSTRAP.to_owned(), brokers)));
         let mut settings = Self(all);
         let is_idempotent = settings.waits_for_replicas().to_string();
@@ -102,6 +107,28 @@ impl Settings {
         (VARIABLE.to_owned(), connection.collect::<serde_json::Value>().to_string())
     }
 
+    /// With a batch size, unless one was given: librdkafka's if the `configuration` of the topic or its broker is known to
+    /// allow it, or else the Java client's. librdkafka needs larger batches, since a request has only one.
+    pub(super) fn fitted_to(&self, configuration: &Properties) -> Self {
+        let limit = ["max.message.bytes", "message.max.bytes"].iter().find_map(|key| configuration.get(*key));
+        let limit = limit.and_then(|bytes| bytes.parse().ok());
+        let [of_librdkafka, of_java] = BATCH_SIZES;
+        let bytes = limit
+            .map_or(of_java, |limit| if limit >= of_librdkafka { of_librdkafka } else { of_java.min(limit) });
+        let mut fitted = self.clone();
+        fitted.0.entry("batch.size".to_owned()).or_insert(bytes.to_string());
+        fitted
+    }
+
+    /// The setting by which the client or the broker with this `configuration` compresses messages.
+    pub(super) fn compression(&self, configuration: &Properties) -> Option<String> {
+        let codecs = [&self.0, configuration].into_iter().filter_map(|one| one.get("compression.type"));
+        let mut codecs = codecs.map(|codec| codec.to_lowercase());
+        let codec = codecs
+            .find(|codec| !["none", "inherit", "producer", "uncompressed"].contains(&codec.as_str()))?;
+        Some(format!("Kafka's compression.type={codec}"))
+    }
+
     /// What results may show.
     pub(super) fn recorded(&self) -> Properties {
         let is_shown =
@@ -127,48 +154,6 @@ impl Settings {
     }
 }
 
-/// Skips reserved properties, since the file may serve other programs too.
-fn parse_file(text: &str) -> Result<Properties, String> {
-    let lines = (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim));
-    lines
-        .filter(|(_, line)| !line.is_empty() && !line.starts_with('#'))
-        .map(|(number, line)| parse(&line.into()).map_err(|error| format!("line {number}: {error}")))
-        .filter(|parsed| !parsed.as_ref().is_ok_and(|(key, _)| is_reserved(key)))
-        .collect()
-}
-
-/// Has librdkafka check a property. The error repeats no secret.
-fn parse(property: &Property) -> Result<(String, String), String> {
-    let (key, value) = property.split().ok_or("expected KEY=VALUE")?;
-    let key = canonical(key);
-    match ClientConfig::new().set(key, value).create_native_config() {
-        Ok(_) => Ok((key.to_owned(), value.to_owned())),
-        Err(KafkaError::ClientConfig(_, why, ..)) if !(is_secret(key) && why.contains(value)) => {
-            Err(format!("{key}: {why}"))
-        }
-        Err(_) => Err(format!("librdkafka doesn't take this {key}")),
-    }
-}
-
-/// One name for each property. With two, chance would decide which value holds.
-fn canonical(key: &str) -> &str {
-    // kcat takes the properties of topics with a prefix too.
-    let of_topic =
-        key.strip_prefix("topic.").filter(|key| !key.starts_with("metadata.") && *key != "blacklist");
-    match of_topic.unwrap_or(key) {
-        "compression.codec" => "compression.type",
-        "fetch.message.max.bytes" => "max.partition.fetch.bytes",
-        "max.in.flight" => "max.in.flight.requests.per.connection",
-        "message.send.max.retries" => "retries",
-        "message.timeout.ms" => "delivery.timeout.ms",
-        "metadata.broker.list" => BOOTSTRAP,
-        "queue.buffering.max.ms" => "linger.ms",
-        "request.required.acks" => "acks",
-        "sasl.mechanisms" => "sasl.mechanism",
-        key => key,
-    }
-}
-
 fn is_reserved(key: &str) -> bool {
     RESERVED.iter().any(|(reserved, _)| key == *reserved)
 }
@@ -177,4 +162,51 @@ fn is_reserved(key: &str) -> bool {
 pub(super) fn is_of_connection(key: &str) -> bool {
     let words = [BOOTSTRAP, "broker.list", "client.rack", "https", "path", "sasl", "security", "ssl"];
     is_secret(key) || words.iter().any(|word| key.contains(word))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(flags: &str) -> Settings {
+        let kafka_config = flags.split_whitespace().map(Into::into).collect();
+        Settings::of(&KafkaArgs {
+            kafka_config,
+            kafka_bootstrap: Some("unused".into()),
+            ..KafkaArgs::default()
+        })
+        .unwrap()
+    }
+
+    fn with(key: &str, value: &str) -> Properties {
+        [(key.to_owned(), value.to_owned())].into()
+    }
+
+    #[test]
+    fn a_batch_fits_the_topic_unless_its_size_is_given() {
+        for (flags, (key, limit), bytes) in [
+            ("", ("message.max.bytes", "1048588"), "1000000"),
+            ("", ("max.message.bytes", "65536"), "16384"),
+            ("", ("max.message.bytes", "9000"), "9000"),
+            ("", ("", ""), "16384"),
+            ("batch.size=70000", ("max.message.bytes", "65536"), "70000"),
+        ] {
+            assert_eq!(of(flags).fitted_to(&with(key, limit)).recorded()["batch.size"], bytes);
+        }
+    }
+
+    #[test]
+    fn the_client_or_the_topic_may_compress() {
+        let by = |flags, of_topic| of(flags).compression(&with("compression.type", of_topic));
+        assert_eq!(by("", "producer"), None);
+        assert_eq!(by("compression.codec=lz4", "producer").unwrap(), "Kafka's compression.type=lz4");
+        assert_eq!(by("", "zstd").unwrap(), "Kafka's compression.type=zstd");
+    }
+
+    #[test]
+    fn results_say_how_partitions_are_chosen() {
+        let recorded = of("").recorded();
+        assert_eq!(recorded["partitioner"], "murmur2_random");
+        assert_eq!(recorded["sticky.partitioning.linger.ms"], STICKY_MS.to_string());
+    }
 }

@@ -10,17 +10,19 @@ use rdkafka::Offset;
 use rdkafka::admin::ResourceSpecifier;
 use rdkafka::error::RDKafkaErrorCode as Code;
 
-use super::Cluster;
-use super::admin::{Admin, Layout, Probe};
-use super::client::{cannot, lock};
+use super::admin::{Admin, Probe, cannot_delete};
+use super::client::{Refusal, TIMEOUT, cannot, lock};
 use super::names::Address;
 use super::settings::Settings;
+use super::{Cluster, KafkaTopic, TopicReceiver, TopicSender};
 use crate::exit::Failure;
-use crate::model::config::RunArgs;
+use crate::model::config::{ConsumerArgs, RunArgs, defaults};
 use crate::model::kafka::KafkaInfo;
+use crate::model::result::RunInfo;
 use crate::model::units::Rate;
 use crate::output::console::warn;
-use crate::transport::Transport;
+use crate::transport::{Batch, Received, Receiver, Sender, Transport};
+use s3mq_clock::Anchor;
 
 const PARTITIONS: u16 = 6;
 const REPLICAS: usize = 3;
@@ -29,6 +31,9 @@ const CLEAN: &str = "`s3mq clean --transport kafka` removes what is left";
 
 pub(super) struct Topics {
     pub(super) info: KafkaInfo,
+    /// The setting by which messages are compressed, if they are.
+    pub(super) compression: Option<String>,
+    settings: Settings,
     probe: Probe,
     admin: Admin,
     existing: Option<String>,
@@ -43,24 +48,26 @@ impl Topics {
         let Cluster { args, settings } = cluster;
         let (probe, admin) = (Probe::new(settings)?, Admin::new(settings)?);
         let brokers = probe.brokers().await?;
-        let (layout, resource) = match &args.kafka_topic {
-            Some(topic) => (probe.layout(topic).await?, ResourceSpecifier::Topic(topic)),
-            None => {
-                let partitions = args.kafka_partitions.unwrap_or(PARTITIONS.max(members)).into();
-                let replicas = args.kafka_replication_factor.map_or(REPLICAS.min(brokers.len()), usize::from);
-                (
-                    Layout { partitions, replicas },
-                    ResourceSpecifier::Broker(brokers.first().copied().unwrap_or(0)),
-                )
+        let (partitions, replicas, resource) = match &args.kafka_topic {
+            Some(topic) => {
+                let layout = probe.layout(topic).await?;
+                (layout.leaders.len(), layout.replicas, ResourceSpecifier::Topic(topic))
             }
+            None => (
+                args.kafka_partitions.unwrap_or(PARTITIONS.max(members)).into(),
+                args.kafka_replication_factor.map_or(REPLICAS.min(brokers.len()), usize::from),
+                ResourceSpecifier::Broker(brokers.first().copied().unwrap_or(0)),
+            ),
         };
-        let (durability, is_durable) =
-            durability(settings, layout.replicas, &admin.configuration(resource).await);
+        let configuration = admin.configuration(resource).await;
+        let (settings, compression) =
+            (settings.fitted_to(&configuration), settings.compression(&configuration));
+        let (durability, is_durable) = durability(&settings, replicas, &configuration);
         let info = KafkaInfo {
             librdkafka_version: rdkafka::util::get_rdkafka_version().1,
             brokers: brokers.len(),
-            partitions: layout.partitions,
-            replication_factor: layout.replicas,
+            partitions,
+            replication_factor: replicas,
             settings: settings.recorded(),
             durability,
             is_durable,
@@ -68,22 +75,63 @@ impl Topics {
         let existing = args.kafka_topic.clone();
         if existing.is_none() {
             let topic = Address::draw(None).topic;
-            admin.create_topic(&topic, &info, true).await.map_err(|code| cannot_create(&topic, code))?;
+            admin
+                .create_topic(&topic, &info, true)
+                .await
+                .map_err(|refusal| cannot_create(&topic, refusal))?;
         }
-        Ok(Self { info, probe, admin, existing, unused: Mutex::default(), of_rates: Mutex::default() })
+        let (unused, of_rates) = Default::default();
+        Ok(Self { info, compression, settings, probe, admin, existing, unused, of_rates })
+    }
+
+    /// Fails with this `advice` if a new topic would stay for good. It asks to delete one that doesn't exist.
+    pub(super) async fn check_deletion(&self, advice: &str) -> Result<(), Failure> {
+        if self.existing.is_some() {
+            return Ok(());
+        }
+        let why = match self.admin.delete_topic(&Address::draw(None).topic).await {
+            Err(Code::TopicDeletionDisabled) => "the cluster has delete.topic.enable=false".to_owned(),
+            Err(code @ (Code::TopicAuthorizationFailed | Code::PolicyViolation)) => code.to_string(),
+            _ => return Ok(()),
+        };
+        Err(Failure::runtime(format!("s3mq could not delete its topics again: {why}; {advice}")))
+    }
+
+    /// Reads a stream back from each partition of an unused topic. It is empty, or has one message of so many bytes.
+    pub(super) async fn write_and_read(
+        &self,
+        args: &ConsumerArgs,
+        bytes: Option<usize>,
+    ) -> Result<(), Failure> {
+        let topic = KafkaTopic { settings: self.settings.clone(), address: self.provide().await? };
+        let mut receiver = TopicReceiver::open(&topic, args, &Anchor::now()).await?;
+        let (mut sender, mut batch) = (TopicSender::open(&topic, 1).await?, Batch::default());
+        bytes.inspect(|bytes| batch.push(&vec![b'x'; *bytes]));
+        sender.send(batch).await?;
+        sender.finish().await?;
+        let mut open = self.info.partitions;
+        while open > 0 {
+            let received = tokio::time::timeout(TIMEOUT, receiver.next()).await;
+            match received.map_err(|_| cannot("read what was written", Code::OperationTimedOut))?? {
+                Received::Batch(records) => receiver.acknowledge(records),
+                Received::End(_) => open -= 1,
+                _ => {}
+            }
+        }
+        Ok(())
     }
 
     /// Returns a topic whose partitions all have a leader.
-    pub(super) async fn provide(&self) -> Result<Address, Failure> {
+    async fn provide(&self) -> Result<Address, Failure> {
         let address = Address::draw(self.existing.as_deref());
         lock(&self.unused).push(address.clone());
         if self.existing.is_none()
-            && let Err(code) = self.admin.create_topic(&address.topic, &self.info, false).await
+            && let Err(refusal) = self.admin.create_topic(&address.topic, &self.info, false).await
         {
-            if code == Code::TopicAlreadyExists {
+            if refusal.code == Code::TopicAlreadyExists {
                 lock(&self.unused).pop();
             }
-            return Err(cannot_create(&address.topic, code));
+            return Err(cannot_create(&address.topic, refusal));
         }
         self.probe.offsets(&address.topic, Offset::End).await?;
         Ok(address)
@@ -101,7 +149,26 @@ impl Topics {
 
     async fn delete(&self, addresses: &[Address]) -> Result<(), Failure> {
         let own = addresses.iter().filter(|_| self.existing.is_none());
-        join_all(own.map(|address| self.admin.delete_topic(&address.topic))).await.into_iter().collect()
+        let deletions = own.map(|Address { topic, .. }| async move {
+            self.admin.delete_topic(topic).await.map_err(|code| cannot_delete(topic, code))
+        });
+        join_all(deletions).await.into_iter().collect()
+    }
+
+    /// Deletes the topics and the groups of a `run`.
+    async fn remove(&self, run: &RunArgs, addresses: &[Address]) -> Result<(), Failure> {
+        let deleted = self.delete(addresses).await;
+        let Some(subscription) = &run.subscription.subscription else { return deleted };
+        for address in addresses {
+            // No reason to end a sweep: a group holds no messages.
+            let group = address.group(subscription);
+            if let Err(failure) = self.admin.delete_group(&group).await
+                && self.may_exist(&group).await
+            {
+                warn(&format!("{}; Kafka removes it when its offsets expire", failure.message));
+            }
+        }
+        deleted
     }
 }
 
@@ -112,6 +179,16 @@ impl Transport for Topics {
             true => Err(Failure::usage("--tables needs a topic for each; leave it out, or --kafka-topic")),
             false => Ok(()),
         }
+    }
+
+    async fn rehearse(&self, info: &RunInfo, keeps_data: bool) -> Result<(), Failure> {
+        let args = ConsumerArgs { subscription: info.run.subscription.clone(), ..defaults() };
+        let tried = self.write_and_read(&args, Some(info.message.bytes())).await;
+        let used = lock(&self.unused).clone();
+        let removed = self.remove(&info.run, &used).await;
+        lock(&self.unused).clear();
+        // Whoever keeps the data needn't be able to delete it.
+        if keeps_data { tried } else { tried.and(removed) }
     }
 
     async fn prepare(&self, run: &RunArgs, rate: Rate) -> Result<Vec<String>, Failure> {
@@ -125,18 +202,7 @@ impl Transport for Topics {
 
     async fn clean_up(&self, run: &RunArgs, rate: Rate) -> Result<(), Failure> {
         let addresses = lock(&self.of_rates).get(&rate).cloned().unwrap_or_default();
-        let deleted = self.delete(&addresses).await;
-        let Some(subscription) = &run.subscription.subscription else { return deleted };
-        for address in addresses {
-            // No reason to end a sweep: a group holds no messages.
-            let group = address.group(subscription);
-            if let Err(failure) = self.admin.delete_group(&group).await
-                && self.may_exist(&group).await
-            {
-                warn(&format!("{}; Kafka removes it when its offsets expire", failure.message));
-            }
-        }
-        deleted
+        self.remove(run, &addresses).await
     }
 
     async fn abandon(&self, run: &RunArgs, rate: Rate) {
@@ -156,8 +222,8 @@ async fn briefly(deletion: impl Future<Output = Result<(), Failure>>) {
     }
 }
 
-fn cannot_create(topic: &str, code: Code) -> Failure {
-    cannot(&format!("create the topic `{topic}`"), code)
+fn cannot_create(topic: &str, refusal: Refusal) -> Failure {
+    cannot(&format!("create the topic `{topic}`"), refusal)
 }
 
 /// [`KafkaInfo::durability`] and [`KafkaInfo::is_durable`], given the `configuration` of a topic or a broker.

@@ -1,0 +1,153 @@
+//! Finds in librdkafka's statistics what slows a client down, other than the speed of Kafka.
+//!
+//! An idempotent librdkafka sends nothing to a partition that has five unacknowledged messages, where Kafka allows five
+//! requests. So a busy partition of a distant broker waits for a round trip in the client.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+
+use rdkafka::ClientConfig;
+use serde::Deserialize;
+
+use super::client::lock;
+use super::settings::Settings;
+use crate::model::kafka::KafkaLimits;
+
+/// A wait counts if it adds this share to the linger and the round trip, and at least so many microseconds.
+const SHARE: f64 = 0.25;
+const LEAST_US: f64 = 5_000.0;
+/// Half of the shortest time between two reports.
+const BUSY_US: f64 = 250_000.0;
+
+/// The configuration of so many `clients` that report statistics. Each report lists all `partitions`, so that large ones
+/// come less often.
+pub(super) fn watched(settings: &Settings, clients: usize, partitions: usize) -> ClientConfig {
+    let mut config = settings.config();
+    config.set("statistics.interval.ms", (clients * partitions / 2).clamp(500, 5_000).to_string());
+    config
+}
+
+/// Reads a report only as far as its brokers. The partitions that follow are most of it.
+fn brokers(statistics: &[u8]) -> serde_json::Result<BTreeMap<String, Broker>> {
+    let (_, rest) =
+        str::from_utf8(statistics).ok().and_then(|text| text.split_once("\"brokers\":")).unwrap_or_default();
+    BTreeMap::deserialize(&mut serde_json::Deserializer::from_str(rest))
+}
+
+#[derive(Deserialize)]
+struct Broker {
+    /// From the hand-over of a message until it is in a request, in microseconds.
+    int_latency: Window,
+    /// From then until the request is sent.
+    outbuf_latency: Window,
+    rtt: Window,
+    /// In milliseconds.
+    throttle: Window,
+}
+
+/// The values since the last report.
+#[derive(Deserialize)]
+struct Window {
+    cnt: u64,
+    avg: f64,
+    max: u64,
+    p99: f64,
+}
+
+impl Window {
+    /// The histogram leaves out values beyond its range, which grows only with the next report.
+    fn high(&self) -> f64 {
+        self.p99.max(self.avg)
+    }
+}
+
+/// Takes the statistics of one client.
+#[derive(Default)]
+pub(super) struct Watch {
+    linger_us: f64,
+    connections: Mutex<BTreeMap<String, Connection>>,
+}
+
+#[derive(Default)]
+struct Connection {
+    /// Reports in which messages were sent.
+    reports: u64,
+    /// Those in which the client held messages back, and the sum of these times.
+    held: u64,
+    held_us: f64,
+    throttled_ms: u64,
+}
+
+impl Connection {
+    /// Most reports must show a wait: connecting and an outage hold messages back in any client.
+    fn limits(&self) -> KafkaLimits {
+        let is_usual = self.held > 1 && 2 * self.held > self.reports;
+        let held_back_ms = if is_usual { (self.held_us / self.held as f64 / 1e3).round() as u64 } else { 0 };
+        KafkaLimits { held_back_ms, throttled_ms: self.throttled_ms }
+    }
+}
+
+impl Watch {
+    pub(super) fn new(settings: &Settings) -> Self {
+        Self { linger_us: settings.get("linger.ms").parse().unwrap_or(0.0) * 1e3, ..Self::default() }
+    }
+
+    pub(super) fn take(&self, statistics: &[u8]) {
+        let brokers = match brokers(statistics) {
+            Ok(brokers) => brokers,
+            Err(error) => return tracing::warn!("cannot read librdkafka's statistics: {error}"),
+        };
+        let mut connections = lock(&self.connections);
+        for (name, Broker { int_latency, outbuf_latency, rtt, throttle }) in brokers {
+            let connection = connections.entry(name).or_default();
+            connection.throttled_ms = connection.throttled_ms.max(throttle.max);
+            if int_latency.cnt == 0 {
+                continue;
+            }
+            connection.reports += 1;
+            let held_us = int_latency.high() + outbuf_latency.high() - self.linger_us;
+            // The limit makes messages wait for answers. With no request under way, they wait for a connection or a leader.
+            let was_busy = rtt.cnt as f64 * rtt.avg >= held_us.min(BUSY_US);
+            if was_busy && held_us > LEAST_US.max(SHARE * (self.linger_us + rtt.avg)) {
+                connection.held += 1;
+                connection.held_us += held_us;
+            }
+        }
+    }
+
+    pub(super) fn limits(&self) -> KafkaLimits {
+        lock(&self.connections)
+            .values()
+            .map(Connection::limits)
+            .fold(KafkaLimits::default(), KafkaLimits::and)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    /// With a linger of 5 ms, after reports of the wait in the client, the round trip and the throttling, in milliseconds.
+    fn limits(reports: &[(u64, u64, u64)]) -> (u64, u64) {
+        let watch = Watch { linger_us: 5e3, ..Watch::default() };
+        let window = |value: u64| json!({ "cnt": 9, "avg": value, "max": value, "p99": value });
+        for &(wait, trip, throttle) in reports {
+            let broker = json!({ "int_latency": window(wait * 1_000), "outbuf_latency": window(0),
+                                 "rtt": window(trip * 1_000), "throttle": window(throttle) });
+            watch.take(json!({ "brokers": { "one": broker } }).to_string().as_bytes());
+        }
+        (watch.limits().held_back_ms, watch.limits().throttled_ms)
+    }
+
+    #[test]
+    fn a_wait_is_the_clients_limit_if_it_is_usual_and_long_beside_the_round_trip() {
+        assert_eq!(limits(&[(205, 200, 0); 3]), (200, 0));
+        assert_eq!(limits(&[(25, 200, 0); 3]), (0, 0), "little beside the round trip");
+        assert_eq!(limits(&[(8, 1, 0); 3]), (0, 0), "little in itself");
+        assert_eq!(limits(&[(500, 1, 0), (9_000, 1, 0)]), (0, 0), "connecting, and a crash");
+        assert_eq!(limits(&[(900, 200, 0), (5, 1, 0), (900, 200, 0), (5, 1, 0)]), (0, 0), "two pauses");
+        assert_eq!(limits(&[(9_005, 200, 0); 3]), (9_000, 0), "a backlog");
+        assert_eq!(limits(&[(5, 1, 0), (5, 1, 700), (5, 1, 0)]), (0, 700));
+    }
+}
