@@ -25,6 +25,7 @@ from benchmarks import (
     catch_up,
     fleet,
     floor,
+    java_client,
     kafka,
     many,
     messages,
@@ -53,6 +54,7 @@ class Part:
     settings: dict[str, Any] = field(default_factory=dict)
     smoke: dict[str, Any] = field(default_factory=dict)
     servers: tuple[str, ...] = ()
+    starts_kafka: bool = False
 
 
 # The most important first.
@@ -78,6 +80,9 @@ PARTS = {
         {"lines": [10_000]},
     ),
     "kafka": Part(kafka.measure, {"docs/kafka.md": kafka.render}, {"runs": 3}, servers=(KAFKA,)),
+    "java-client": Part(
+        java_client.measure, {"docs/kafka.md": java_client.render}, {"seconds": 10, "runs": 1}, starts_kafka=True
+    ),
     "fleet": Part(fleet.measure, {"docs/fleet.md": fleet.render}, {"seconds": 10, "runs": 3}, {"seconds": 3}),
     "python": Part(
         python.measure,
@@ -156,7 +161,8 @@ def machine() -> str:
 
 def build(names: list[str]) -> Path:
     cargo = ["cargo", "build", "--release"]
-    output(*cargo, *(["--features=kafka"] if any(KAFKA in PARTS[name].servers for name in names) else []))
+    has_kafka = any(KAFKA in PARTS[name].servers or PARTS[name].starts_kafka for name in names)
+    output(*cargo, *(["--features=kafka"] if has_kafka else []))
     if "layers" in names:
         output(*cargo, "--package=s3mq-layers", "--config=benches/layers/optimized.toml")
     return Path(target_directory(), "release", "s3mq")

@@ -43,9 +43,8 @@ def last_number(pattern: str, text: str) -> float:
     return float(re.findall(pattern, text)[-1].replace(",", "."))
 
 
-def address(variable: str) -> tuple[str, int]:
-    host, port = os.environ[variable].split(":")
-    return host, int(port)
+def addresses(variable: str) -> list[tuple[str, int]]:
+    return [(host, int(port)) for host, port in (one.split(":") for one in os.environ[variable].split(","))]
 
 
 def in_background(work: Callable[..., None], *arguments: object) -> None:
@@ -62,11 +61,12 @@ class Proxy:
 
     def __init__(self) -> None:
         self.delay_seconds = 0.0
-        in_background(self.accept, socket.create_server(address("KAFKA_PROXY")))
+        for own, behind in zip(addresses("KAFKA_PROXY"), addresses("KAFKA_BEHIND_PROXY"), strict=True):
+            in_background(self.accept, socket.create_server(own), behind)
 
-    def accept(self, listener: socket.socket) -> None:
+    def accept(self, listener: socket.socket, behind: tuple[str, int]) -> None:
         while True:
-            client, broker = listener.accept()[0], socket.create_connection(address("KAFKA_BEHIND_PROXY"))
+            client, broker = listener.accept()[0], socket.create_connection(behind)
             for source, sink in ((client, broker), (broker, client)):
                 sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 frames: queue.Queue[tuple[float, bytes] | None] = queue.Queue()
