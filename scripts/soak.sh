@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# What takes too long for every change: simulation and chaos with new seeds, an hour on a cluster, the proofs of
-# `capacity` and `compare`, the cost of the code (needs valgrind), and what needs a build of its own. A step that fails
-# doesn't stop the others.
+# What takes too long for every change: simulation and chaos with new seeds, an hour on a cluster, Kafka with
+# three brokers (needs a JDK and Maven), the proofs of `capacity` and `compare`, the cost of the code (needs valgrind), and
+# what needs a build of its own. A step that fails doesn't stop the others.
 #
 # usage: scripts/with-minio.sh scripts/soak.sh [FIRST_SEED]
 set -euo pipefail
@@ -29,6 +29,9 @@ step scripts/wheel.sh target/wheels
 step env S3MQ_KILLS=50 S3MQ_SEED="$seed" scripts/test-python.sh target/wheels/*.whl -k killed
 step scripts/semver.sh
 step cargo test --release --features kafka --lib kafka::
+step cargo build --release --features kafka
+step scripts/with-kafka.sh --brokers 3 "$python" scripts/kafka_soak.py killed frozen
+step scripts/with-kafka.sh "$python" scripts/kafka_soak.py distant quota strict
 step cargo clippy --release -p s3mq-hot -p s3mq-code-cost --all-targets -- -D warnings
 
 [ ${#failed[@]} = 0 ] || { printf 'failed: %s\n' "${failed[@]}" >&2; exit 1; }
