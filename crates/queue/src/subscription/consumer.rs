@@ -206,9 +206,12 @@ impl Subscription {
                 unacknowledged.saturating_sub(waiting) > chosen as u64
             };
             while self.has_patience && has_a_handler_some() {
-                // Nothing notifies of a slot that was lost.
-                let _ = timeout(LONGEST_WAIT, shared.changed.notified()).await;
+                // Before the wait, which the caller's timeout may end.
                 self.has_patience = Instant::now() < until;
+                if self.has_patience {
+                    // Nothing notifies of a slot that was lost.
+                    let _ = timeout(LONGEST_WAIT, shared.changed.notified()).await;
+                }
             }
             self.waits_until = None;
         }

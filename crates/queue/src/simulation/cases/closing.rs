@@ -135,3 +135,26 @@ fn waits_that_the_caller_ends_count_as_idle() {
         subscription.close().await.unwrap();
     });
 }
+
+#[test]
+fn short_timeouts_do_not_keep_suspected_messages_back() {
+    each(async |world| {
+        world.produce_batches(Frozen::No, 2, SECOND).await;
+        sleep(5 * SECOND).await;
+        let options = SubscriptionOptions {
+            subscription_type: world.subscription_type,
+            max_redeliveries: Some(3),
+            ..SubscriptionOptions::default()
+        };
+        for _crash in 0..2 {
+            let mut subscription = Subscription::open(&world.lake, name(), options.clone()).await.unwrap();
+            let (mut held, since) = (Vec::new(), Instant::now());
+            while held.len() < 6 {
+                assert!(since.elapsed() < 30 * SECOND, "{} messages came", held.len());
+                held.extend(timeout(SECOND / 20, next(&mut subscription)).await.map(Result::unwrap));
+            }
+            subscription.flush().await.unwrap();
+        }
+        world.bucket.lock().ledger.forget_table();
+    });
+}
