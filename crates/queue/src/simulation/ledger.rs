@@ -92,10 +92,10 @@ impl Ledger {
             if table != "t" {
                 for number in file("add").and_then(|(key, _)| messages(&key)).unwrap_or_default() {
                     let is_new = self.dead_letters.insert(number);
-                    // In a deleted log, a group commit may add a file again.
-                    self.require(is_new || self.was_subscription_deleted || self.table.is_none(), || {
-                        format!("message {number} is a dead letter twice")
-                    });
+                    // In a deleted log, or by straying into the next, a group commit may add a file again.
+                    let is_stray = self.has_strayed && !self.committed.contains_key(&number);
+                    let may_repeat = self.was_subscription_deleted || self.table.is_none() || is_stray;
+                    self.require(is_new || may_repeat, || format!("message {number} is a dead letter twice"));
                 }
             } else if let Some(id) = action["metaData"]["id"].as_str() {
                 self.table.get_or_insert(id.to_owned());
