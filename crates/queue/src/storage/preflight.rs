@@ -158,7 +158,6 @@ async fn try_out(
             ));
         }
         Ok(decided) if decided.contains(&true) => report("of simultaneous conditional PUTs, only one wins"),
-        Ok(decided) if decided.is_empty() => {}
         Ok(_) => {
             tracing::warn!("simultaneous conditional PUTs all failed: it is unknown whether they are atomic")
         }
