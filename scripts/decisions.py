@@ -109,6 +109,13 @@ def floor_ms(document: dict, percentile: float) -> float | None:
     return percentile / 100 * min(between_ms, run["autocommit_duration_ms"]) + trips_us / 1e3
 
 
+def end_ms(document, percentile, end):
+    """The `low` or the `high` end of a percentile's confidence interval."""
+    intervals = document["result"].get("confidence_intervals", [])
+    us = next((one[f"{end}_us"] for one in intervals if one["percentile"] == percentile and one["low_us"]), None)
+    return us and us / 1e3
+
+
 def latencies(directory, rate):
     reader = HistogramLogReader(str(Path(directory) / f"{rate:.15g}.hlog"), HdrHistogram(1, 2**40, 3))
     whole = HdrHistogram(1, 2**40, 3)
@@ -163,6 +170,9 @@ def report(compared, binary, directory):
             if name.startswith("floor"):
                 compared.close(f"{row[0]}/s {name}", number(said), floor_ms(found[number(row[0])], float(name.split("p")[1])))
                 continue
+            if name.endswith((" low", " high")):
+                compared.close(f"{row[0]}/s {name}", number(said), end_ms(found[number(row[0])], float(name.split()[0][1:]), name.split()[1]))
+                continue
             histogram = whole.get(number(row[0]))
             percentile = float(name[1:])
             is_known = histogram and histogram.get_total_count() * (1 - percentile / 100) >= 10 - 1e-6
@@ -173,6 +183,8 @@ def report(compared, binary, directory):
         for name, said in zip(head[1:], row[1:]):
             if name == "floor":
                 compared.close(f"floor at {row[0]}", number(said), floor_ms(found[min(found)], float(row[0].rstrip("%"))))
+            elif name.endswith((" low", " high")):
+                compared.close(f"{name} at {row[0]}", number(said), end_ms(found[min(found)], float(row[0].rstrip("%")), name.split()[1]))
             elif number(said) is not None:
                 exact = whole[float(name.removesuffix("/s"))].get_value_at_percentile(float(row[0].rstrip("%"))) / 1e3
                 compared.close(f"{name} at {row[0]}", number(said), exact)

@@ -5,7 +5,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use super::figure::{Figure, Unit};
-use crate::measure::{Percentiles, is_supported};
+use crate::measure::{Bounds, Percentiles, is_supported};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 
@@ -31,6 +31,18 @@ enum Relation {
     Above,
     AtLeast,
     Equal,
+}
+
+impl Relation {
+    fn holds(self, value: f64, limit: f64) -> bool {
+        match self {
+            Self::Below => value < limit,
+            Self::AtMost => value <= limit,
+            Self::Above => value > limit,
+            Self::AtLeast => value >= limit,
+            Self::Equal => value == limit,
+        }
+    }
 }
 
 /// Longer signs come first, so that `<=` isn't parsed as `<`.
@@ -120,6 +132,36 @@ impl Assertion {
         Some(percentile)
     }
 
+    /// The percentile whose confidence interval decides it.
+    pub(crate) fn bounded_percentile(&self) -> Option<f64> {
+        let Wanted::Limit { figure: Figure::Percentile(percentile), .. } = self.wanted else { return None };
+        Some(percentile)
+    }
+
+    /// Whether it is met, if its percentile's interval among `bounds` lies on one side of the limit, with a `margin` in
+    /// seconds.
+    pub(crate) fn is_surely_met(&self, bounds: &[Bounds], margin: f64) -> Option<bool> {
+        let Wanted::Limit { relation, limit, .. } = self.wanted else { return None };
+        let bounds = bounds.iter().find(|bounds| Some(bounds.percentile) == self.bounded_percentile())?;
+        let high = bounds.high_us.map_or(f64::INFINITY, |us| us as f64 / 1e6);
+        let [low, high] =
+            [bounds.low_us as f64 / 1e6 - margin, high + margin].map(|end| relation.holds(end, limit));
+        (low == high).then_some(low)
+    }
+
+    /// Whether a longer run of this rate may well judge it otherwise. Figures without an interval count as decided.
+    pub(super) fn is_undecided(&self, step: &StepReport) -> bool {
+        let margin = step.uncertainty_seconds().unwrap_or(0.0);
+        let has_bounds = self.bounded_percentile().and_then(|percentile| step.bounds(percentile)).is_some();
+        self.applies_to(Some(step.rate))
+            && match self.wanted {
+                Wanted::Sustained => step.tentative,
+                Wanted::Limit { .. } => {
+                    has_bounds && self.is_surely_met(&step.confidence_intervals, margin).is_none()
+                }
+            }
+    }
+
     /// Refuses an assertion that no run with these rates and percentiles can meet. `measured` returns how many messages of
     /// a rate are measured.
     ///
@@ -168,7 +210,7 @@ impl Assertion {
     }
 
     /// Why a rate doesn't meet the assertion; `None` if it does, or if the assertion is for another rate.
-    fn failure(&self, step: &StepReport) -> Option<String> {
+    pub(super) fn failure(&self, step: &StepReport) -> Option<String> {
         if !self.applies_to(Some(step.rate)) {
             return None;
         }
@@ -185,16 +227,9 @@ impl Assertion {
             Ok(value) => value,
             Err(why) => return Some(why),
         };
-        let is_met = |value| match relation {
-            Relation::Below => value < limit,
-            Relation::AtMost => value <= limit,
-            Relation::Above => value > limit,
-            Relation::AtLeast => value >= limit,
-            Relation::Equal => value == limit,
-        };
         let unit = figure.unit();
         let margin = step.uncertainty_seconds().filter(|_| unit == Unit::Seconds).unwrap_or(0.0);
-        match [value - margin, value + margin].map(is_met) {
+        match [value - margin, value + margin].map(|value| relation.holds(value, limit)) {
             [true, true] => None,
             [false, false] => Some(format!("it is {}", unit.show(value))),
             _ => Some(format!(

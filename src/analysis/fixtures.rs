@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::measure::Integrity;
+use crate::measure::{Bounds, Latencies, Percentiles};
 use crate::model::cost::{Cost, Prices, Usage};
 use crate::model::events::{
     CheckpointCounts, Consumed, ConsumerSummary, Ended, PauseSummary, Produced, ProducerEpoch,
@@ -88,6 +89,8 @@ pub(crate) fn nothing_measured() -> StepReport {
         fleet: None,
         verdict: Verdict { outcome: Outcome::Collapsed, harness_bound: false, reasons: Vec::new() },
         cost: Cost::of(&prices, &Usage::of(&producer, &requests), Duration::ZERO),
+        tentative: false,
+        confidence_intervals: Vec::new(),
         round_trips_us: None,
         unsent: 1,
         timeline_start_us: None,
@@ -104,6 +107,18 @@ pub(crate) fn nothing_measured() -> StepReport {
         producers: Vec::new(),
         consumers: Vec::new(),
     }
+}
+
+/// A sustained rate with this p99 between the ends of its interval, in milliseconds.
+pub(crate) fn with_p99(low_ms: u64, ms: u64, high_ms: Option<u64>) -> StepReport {
+    let (mut step, mut latencies) = (nothing_measured(), Latencies::default());
+    latencies.record(1_000 * ms as i64, 5_000);
+    (step.consumer.percentiles, step.consumer.latency) =
+        (Percentiles::default().of(&latencies), latencies.summary());
+    (step.verdict.outcome, step.unsent) = (Outcome::Sustained, 0);
+    let (low_us, high_us) = (1_000 * low_ms, high_ms.map(|ms| 1_000 * ms));
+    step.confidence_intervals = vec![Bounds { percentile: 99.0, low_us, high_us, needs_seconds: 25.0 }];
+    step
 }
 
 /// A sustained rate on two tables of 1,000 and 3,000 messages a second. After its pause, the consumer of the first received

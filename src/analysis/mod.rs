@@ -8,6 +8,7 @@ mod blame;
 mod catch_up;
 mod compare;
 pub(crate) mod cost;
+mod doubt;
 mod figure;
 #[cfg(test)]
 pub(crate) mod fixtures;
@@ -32,11 +33,12 @@ use serde_json::Value;
 use crate::model::result::{RunInfo, StepReport};
 use crate::model::units::Rate;
 
-pub(crate) use answer::{Answer, cheapest, dominating};
+pub(crate) use answer::{Answer, cheapest, dominating, expense};
 pub(crate) use assertion::{Assertion, failed, in_words, parse_objective, unmet};
 pub(crate) use blame::has_enough_to_advise;
 pub(crate) use catch_up::{CatchUp, times};
 pub(crate) use compare::{Comparison, Limit, RunSet};
+pub(crate) use doubt::{Decision, decision, interval_in_words};
 pub(crate) use figure::dollars;
 pub(crate) use footprint::{Footprint, Stored};
 pub(crate) use question::{Question, interval_name};

@@ -1,11 +1,14 @@
 //! What a run was meant to find out, and on which kind of store.
 
 use super::assertion::{Assertion, unmet};
+use super::doubt::undecided;
 use super::production::in_production;
+use crate::measure::Bounds;
 use crate::model::config::CommitInterval;
 use crate::model::kafka::KafkaInfo;
 use crate::model::result::{RunInfo, StepReport};
 use crate::model::store::{StoreKind, StoreTraits};
+use crate::model::units::grouped;
 use crate::model::workload::Arrival;
 
 /// The settings of a run that its answer depends on.
@@ -28,6 +31,9 @@ pub(crate) struct Question {
     pub(super) interval_ms: Option<u64>,
     /// Whether messages come in bursts, instead of being spread over a commit interval.
     pub(super) has_bursts: bool,
+    pub(super) warmup_seconds: f64,
+    /// Whether rates ran until they were decided, or their time was up.
+    pub(super) until_decided: bool,
     /// The sentences that say how to get these figures in production; none for Kafka.
     pub(super) production: Vec<String>,
 }
@@ -47,6 +53,8 @@ impl Question {
                 CommitInterval::Auto => None,
             },
             has_bursts: info.run.arrival.arrival == Arrival::Burst,
+            warmup_seconds: info.run.warmup_seconds.unwrap_or(0.0),
+            until_decided: info.until_decided,
             production: if info.kafka.is_none() { in_production(info) } else { Vec::new() },
         }
     }
@@ -54,6 +62,43 @@ impl Question {
     /// Whether a rate is sustained and meets the objective.
     pub(crate) fn is_met(&self, step: &StepReport) -> bool {
         unmet(&self.objective, step).is_none()
+    }
+
+    /// The percentiles that the objective limits at a rate, each once, lowest first.
+    pub(super) fn percentiles(&self, step: &StepReport) -> Vec<f64> {
+        let limits = self.objective.iter().filter(|one| one.applies_to(Some(step.rate)));
+        let mut percentiles: Vec<_> = limits.filter_map(Assertion::bounded_percentile).collect();
+        percentiles.sort_by(f64::total_cmp);
+        percentiles.dedup();
+        percentiles
+    }
+
+    /// What the run of a rate leaves open, and which run would tell, in one or two sentences; `None` if nothing.
+    pub(super) fn doubts(&self, step: &StepReport) -> Option<String> {
+        let mut doubts = undecided(&self.objective, step);
+        doubts.extend(step.tentative.then(|| {
+            "the verdict is tentative: the run was too short to show whether the backlog grows".to_owned()
+        }));
+        let advice = if doubts.is_empty() || self.until_decided {
+            ""
+        } else {
+            " --duration auto runs until it is decided."
+        };
+        let asked =
+            self.percentiles(step).into_iter().chain([99.0]).filter_map(|percentile| step.bounds(percentile));
+        let open = asked
+            .filter(|bounds| bounds.high_us.is_none())
+            .max_by(|a, b| a.percentile.total_cmp(&b.percentile));
+        doubts.extend(open.map(|Bounds { percentile, needs_seconds, .. }| {
+            // The default warm-up is a tenth of the run, and at most 30 s.
+            let seconds = needs_seconds + self.warmup_seconds.max((needs_seconds / 9.0).min(30.0));
+            format!(
+                "the upper end of p{percentile} is unknown: that takes a run of about {} s",
+                grouped((seconds / 10.0) as u64 * 10 + 10)
+            )
+        }));
+        (!doubts.is_empty())
+            .then(|| format!("At {} messages/s, {}.{advice}", step.rate.grouped(), doubts.join("; ")))
     }
 
     /// How to get the figures of a rate in production; nothing if it doesn't meet the objective.

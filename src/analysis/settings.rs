@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use crate::model::config::defaults;
+use crate::model::config::{MAX_UNTIL_DECIDED, defaults};
 use crate::model::result::RunInfo;
 use crate::model::store::comparable_header;
 
@@ -80,7 +80,9 @@ impl Settings {
     /// Also leaves out the commit interval, and the settings that follow from it.
     pub(super) fn of_tuning(&mut self) {
         self.of_figures();
-        let RunInfo { run, poll_interval_ms, .. } = &mut self.info;
+        let RunInfo { run, poll_interval_ms, until_decided, .. } = &mut self.info;
+        // The run that confirms an interval is longer.
+        (run.seconds_to_stream, *until_decided) = (MAX_UNTIL_DECIDED, false);
         (run.commit, run.group_commit) = (defaults(), defaults());
         (*poll_interval_ms, run.warmup_seconds, run.measured_seconds) = Default::default();
     }

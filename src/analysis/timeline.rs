@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::measure::{Latencies, LatencySummary, PercentileRow, Percentiles};
+use crate::measure::{Latencies, LatencySummary, PercentileRow, Percentiles, Sections};
 use crate::model::events::{ReceivedInterval, SentInterval};
 use crate::model::result::{BesidePause, PauseEffect};
 
@@ -66,6 +66,8 @@ pub(crate) struct Timeline {
     /// Whether consumers share the messages of their table.
     has_shares: bool,
     latencies: Latencies,
+    /// The same latencies over time.
+    pub(crate) sections: Sections,
     /// Whether the pausing consumer was paused or catching up at the end of the last closed interval.
     is_behind: bool,
     during_pause: Beside,
@@ -126,6 +128,7 @@ pub(crate) struct WholeTimeline {
     pub(crate) start_us: Option<i64>,
     /// How a consumer's pause affected the others; `None` if none paused.
     pub(crate) pause_effect: Option<PauseEffect>,
+    pub(crate) sections: Sections,
 }
 
 impl Timeline {
@@ -136,6 +139,7 @@ impl Timeline {
         percentiles: Percentiles,
         consumers: impl Iterator<Item = u16>,
         has_shares: bool,
+        sections: Sections,
     ) -> Self {
         Self {
             interval_us: (interval.as_micros() as i64).max(1),
@@ -145,6 +149,7 @@ impl Timeline {
             sent: 0,
             consumers: consumers.map(|table| SoFar { table, messages: 0, lag_us: None }).collect(),
             has_shares,
+            sections,
             latencies: Latencies::default(),
             is_behind: false,
             during_pause: Beside::default(),
@@ -182,6 +187,11 @@ impl Timeline {
     /// The last closed interval.
     pub(crate) fn last(&self) -> Option<&TimelineRow> {
         self.rows.last()
+    }
+
+    /// Whether a consumer was paused or catching up in the last closed interval in which messages were sent.
+    pub(crate) fn is_paused_while_sending(&self) -> bool {
+        self.rows.iter().rfind(|row| row.sent > 0).is_some_and(|row| row.is_paused)
     }
 
     /// Closes the intervals up to `index`, which all running processes have reported. Intervals before the first one of a
@@ -231,6 +241,10 @@ impl Timeline {
             // Within the warm-up nothing is measured.
             self.otherwise.merge(&beside);
         }
+        if row.latency.is_some() {
+            let length = Duration::from_micros(self.interval_us as u64);
+            self.sections.interval(length * self.rows.len() as u32, length).merge(&latencies);
+        }
         self.latencies.merge(&latencies);
         self.cumulative.extend(PercentileRow::of(&self.latencies, seconds));
         self.rows.push(row);
@@ -252,7 +266,13 @@ impl Timeline {
             during_pause: self.during_pause.summary(),
             otherwise: self.otherwise.summary(),
         });
-        WholeTimeline { rows: self.rows, cumulative: self.cumulative, start_us, pause_effect }
+        WholeTimeline {
+            rows: self.rows,
+            cumulative: self.cumulative,
+            start_us,
+            pause_effect,
+            sections: self.sections,
+        }
     }
 }
 
@@ -290,7 +310,13 @@ mod tests {
     }
 
     fn timeline(tables: &[u16]) -> Timeline {
-        Timeline::new(SECOND, Percentiles::default(), tables.iter().copied(), false)
+        Timeline::new(
+            SECOND,
+            Percentiles::default(),
+            tables.iter().copied(),
+            false,
+            Sections::new(SECOND, false),
+        )
     }
 
     fn flat(rows: &[TimelineRow]) -> Vec<(f64, u64, u64, u64, Option<i64>)> {

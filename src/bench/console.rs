@@ -106,7 +106,7 @@ impl Console {
         if !std::mem::replace(&mut self.has_head, true) {
             say(&row(["rate/s", "achieved/s", "p50 ms", "p99 ms", "over time", "verdict"]));
         }
-        let ms = |percentile| latency_ms(step.consumer.latency.as_ref(), percentile);
+        let ms = |percentile| latency_ms(step, percentile);
         say(&row([
             &step.rate.to_string(),
             &step.producer.achieved_rate.map_or_else(|| "-".to_owned(), |rate| format!("{rate:.1}")),

@@ -1,6 +1,7 @@
 //! The sweep. For each rate, it has a transport prepare topics and a launcher start consumers and producers on them, and
 //! writes the results when the rate is finished.
 
+mod auto;
 pub(crate) mod both;
 pub(crate) mod capacity;
 mod console;

@@ -1,5 +1,6 @@
 //! The processes of a rate's producers and consumers, and what each has reported so far.
 
+use std::collections::BTreeMap;
 use std::process::ExitStatus;
 use std::time::Duration;
 
@@ -10,10 +11,13 @@ use super::deadlines::IdleTimeout;
 use super::step::{Problem, ended_early};
 use crate::analysis::timeline::had_by_all;
 use crate::launch::{Said, Worker};
+use crate::measure::{Commit, Lateness};
+use crate::model::config::RunArgs;
 use crate::model::events::{Consumed, Ended, Produced};
 use crate::model::lease::{LeaseLoss, LostLease};
 use crate::model::result::Process;
 use crate::model::role::{Kind, Role, ready_timeout};
+use crate::model::workload::Arrival;
 use crate::roles::Timeout;
 
 /// The final report of a process.
@@ -45,6 +49,8 @@ pub(super) struct Running {
     /// Whether it had not caught up when the drain deadline passed, and was asked to end.
     pub(super) is_asked_to_end: bool,
     pub(super) lost_lease: Option<LeaseLoss>,
+    /// How late a consumer's commits have come.
+    pub(super) commits: Vec<Commit>,
     pub(super) account: Option<Account>,
 }
 
@@ -65,6 +71,7 @@ impl Running {
             drain: None,
             is_asked_to_end: false,
             lost_lease: None,
+            commits: Vec::new(),
             account: None,
         }
     }
@@ -139,6 +146,19 @@ impl Roles {
     pub(super) fn received(&self, has_shares: bool) -> u64 {
         let consumers = self.of(Kind::Consumer).map(|consumer| (consumer.table, consumer.messages));
         if has_shares { consumers.map(|(_, messages)| messages).sum() } else { had_by_all(consumers) }
+    }
+
+    /// The lateness of the commits of each consumer or, with a subscription, of each table's consumers together.
+    pub(super) fn lateness(&self, run: &RunArgs) -> Vec<Lateness> {
+        let new = || Lateness::new(run.commit.interval(), run.arrival.arrival == Arrival::Poisson);
+        let mut all = BTreeMap::new();
+        for consumer in self.of(Kind::Consumer) {
+            let reader =
+                if run.subscription.subscription.is_some() { consumer.table } else { consumer.number };
+            let lateness = all.entry(reader).or_insert_with(new);
+            consumer.commits.iter().for_each(|&commit| lateness.add(commit));
+        }
+        all.into_values().collect()
     }
 
     /// Whether the process at `index` lost its lease, and another consumer of its table is left to get its messages.

@@ -9,23 +9,27 @@ use rustix::process::Signal;
 
 use tokio::time::{Instant, sleep_until};
 
+use super::auto::Looks;
 use super::deadlines::{IdleTimeout, Ticks};
 use super::growth::growth;
 use super::roles::{Account, Roles, Running};
 use super::verdict::{Evidence, verdict};
 use super::{BenchError, Config, Console, Files, unless_stopped, whole};
+use crate::analysis::Question;
 use crate::analysis::cost::steady_cost;
 use crate::analysis::timeline::{Timeline, WholeTimeline};
 use crate::exit::Exit;
 use crate::launch::{Launcher, Said, Worker};
-use crate::model::config::ConsumerFiles;
+use crate::measure::{CONFIDENCE, Lateness, Sections, Trend};
+use crate::model::config::{ConsumerFiles, RunArgs};
 use crate::model::cost::Cost;
 use crate::model::events::{CheckpointOutcome, Event, MaintenanceRound, Mark};
 use crate::model::fleet::FleetReport;
 use crate::model::kafka::KafkaLimits;
-use crate::model::result::{RssGrowth, StepReport};
+use crate::model::result::{Outcome, RssGrowth, StepReport};
 use crate::model::role::{Kind, Paths, Role, ready_timeout};
 use crate::model::units::Rate;
+use crate::model::workload::Arrival;
 use crate::roles::Timeout;
 use s3mq_clock::Anchor;
 use tokio_util::sync::CancellationToken;
@@ -161,9 +165,11 @@ impl Step<'_> {
             run.percentiles.percentiles.clone(),
             (1..=processes.all_consumers()).map(|number| processes.table_of(number)),
             run.subscription.subscription.is_some(),
+            Sections::new(run.commit.interval(), run.arrival.arrival == Arrival::Burst),
         );
         let mut heard = Heard {
             roles: Roles::default(),
+            start_us: None,
             timeline,
             marks: Vec::new(),
             retention: Vec::new(),
@@ -229,6 +235,8 @@ impl Step<'_> {
         producers: &[Role],
     ) -> Result<(), BenchError> {
         let (mut ticks, limit) = (Ticks::begin(), idle_timeout(self.config));
+        let info = &self.config.info;
+        let mut looks = info.until_decided.then(|| Looks::new(&Question::of(info).objective, self.rate));
         while !heard.roles.have_ended() {
             let drain_ends = heard.roles.drain_ends();
             let (index, said) = tokio::select! {
@@ -249,6 +257,7 @@ impl Step<'_> {
                             return Err(self.failed(&process.name, problem));
                         }
                     }
+                    self.end_if_decided(&mut looks, heard, anchor).await;
                     continue;
                 }
                 () = sleep_until(drain_ends.unwrap_or_else(Instant::now)), if drain_ends.is_some() => {
@@ -263,7 +272,7 @@ impl Step<'_> {
                     process.is_ready = true;
                     process.idle = IdleTimeout::new(limit);
                     if heard.roles.0.iter().all(|process| process.is_ready) {
-                        self.go_on(&mut heard.roles, anchor, producers).await?;
+                        self.go_on(heard, anchor, producers).await?;
                     }
                     Ok(())
                 }
@@ -289,7 +298,8 @@ impl Step<'_> {
 
     /// Called when all processes that were started are ready. The first time, these are the consumers, and the producers
     /// are started. The second time, all producers are sent the same start time of the schedule.
-    async fn go_on(&self, roles: &mut Roles, anchor: &Anchor, producers: &[Role]) -> Result<(), BenchError> {
+    async fn go_on(&self, heard: &mut Heard, anchor: &Anchor, producers: &[Role]) -> Result<(), BenchError> {
+        let roles = &mut heard.roles;
         if roles.of(Kind::Producer).next().is_none() {
             return self.start_all(producers, roles);
         }
@@ -302,7 +312,27 @@ impl Step<'_> {
         for process in roles.running().filter(|process| process.kind == Kind::Producer) {
             process.worker.start_at(start_us).await;
         }
+        heard.start_us = Some(anchor.since_us(start_us));
         Ok(())
+    }
+
+    /// Once the `looks` find the rate decided, ends the schedule with the first commit interval that all producers can
+    /// still be told of.
+    async fn end_if_decided(&self, looks: &mut Option<Looks>, heard: &mut Heard, anchor: &Anchor) {
+        let (Some(start_us), run) = (heard.start_us, &self.config.info.run) else { return };
+        let seconds = (anchor.since_us(anchor.now_us()) - start_us) as f64 / 1e6;
+        if looks
+            .take_if(|looks| looks.is_decided(seconds, &heard.timeline.sections, || heard.trend(run)))
+            .is_none()
+        {
+            return;
+        }
+        let interval = run.commit.interval().as_secs_f64();
+        let told = (seconds + self.launcher.start_lead().as_secs_f64()).ceil() + 1.0;
+        let messages = ((told / interval).ceil() * interval * self.rate.per_second()).round() as u64;
+        for process in heard.roles.running().filter(|process| process.kind == Kind::Producer) {
+            process.worker.end_after(messages).await;
+        }
     }
 
     /// Starts the drain timeout of each consumer once the last producer has ended.
@@ -339,9 +369,9 @@ impl Step<'_> {
         anchor: &Anchor,
         fleet: Option<FleetReport>,
     ) -> Option<(StepReport, WholeTimeline)> {
-        let Heard { roles, timeline, marks, retention, kafka_limits, longest_pause } = heard;
         let (rate, info) = (self.rate, &self.config.info);
-        let run = &info.run;
+        let (run, trend) = (&info.run, heard.trend(&info.run));
+        let Heard { roles, timeline, marks, retention, kafka_limits, longest_pause, .. } = heard;
         let lost_leases = roles.lost_leases();
         let (mut producers, mut consumers) = roles.accounts();
         let producer = whole::producer(&mut producers)?;
@@ -352,12 +382,11 @@ impl Step<'_> {
         // Skipped checkpoints had no effect on the timeline.
         let begun = marks.iter().filter(|mark| mark.outcome != CheckpointOutcome::Skipped);
         let timeline = timeline.end(begun.map(|mark| anchor.since_us(mark.started_us)));
-        let verdict = verdict(&Evidence {
+        let (verdict, tentative) = verdict(&Evidence {
             rate,
-            partition_by: run.keys.partition_by,
+            trend,
             commit_interval: run.commit.interval(),
             interval_seconds,
-            warmup_seconds,
             bench_pause_seconds,
             producers: &producers,
             consumers: &consumers,
@@ -371,11 +400,19 @@ impl Step<'_> {
             producer: grown(|row| row.producer_rss_bytes),
             consumer: grown(|row| row.consumer_rss_bytes),
         };
+        let confidence_intervals = match verdict.outcome {
+            Outcome::Sustained => {
+                timeline.sections.bounds(run.percentiles.percentiles.and_usual().iter(), CONFIDENCE)
+            }
+            _ => Vec::new(),
+        };
         let step = StepReport {
             rate,
             transport: info.transport(),
             fleet,
             verdict: kafka_limits.mark(verdict),
+            tentative,
+            confidence_intervals,
             kafka_limits,
             cost: Cost::default(),
             round_trips_us: self.config.round_trips_us,
@@ -401,6 +438,8 @@ impl Step<'_> {
 /// The processes of a rate and what they have reported so far.
 struct Heard {
     roles: Roles,
+    /// The start of the schedule, in microseconds since the anchor.
+    start_us: Option<i64>,
     timeline: Timeline,
     marks: Vec<Mark>,
     retention: Vec<MaintenanceRound>,
@@ -410,6 +449,15 @@ struct Heard {
 }
 
 impl Heard {
+    fn trend(&self, run: &RunArgs) -> Trend {
+        // The commits of a consumer that is still behind after its pause are left out, so the rest says too little.
+        if self.timeline.is_paused_while_sending() {
+            return Trend::Unknown;
+        }
+        let all = self.roles.lateness(run);
+        Lateness::trend(&all, self.start_us.unwrap_or(0) as f64 / 1e6 + run.warmup_seconds.unwrap_or(0.0))
+    }
+
     fn event(&mut self, index: usize, event: Event) -> Result<(), Problem> {
         let is_replaced = matches!(event, Event::Failed { .. }) && self.roles.is_replaced(index);
         let process = &mut self.roles.0[index];
@@ -435,6 +483,7 @@ impl Heard {
                 self.timeline.received(usize::from(process.number - 1), interval);
             }
             Event::Limited(limits) => self.kafka_limits = self.kafka_limits.and(limits),
+            Event::Lateness { commits } => process.commits = commits,
             Event::Mark(mark) => self.marks.push(mark),
             Event::Maintained(round) => self.retention.push(round),
             Event::Ready | Event::Preloaded { .. } | Event::Checkpointed { .. } | Event::Subscription(_) => {}

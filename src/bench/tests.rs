@@ -6,6 +6,7 @@ mod commits;
 mod pauses;
 mod plans;
 mod stalls;
+mod sure;
 mod tables;
 
 use std::sync::Arc;

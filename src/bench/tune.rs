@@ -1,21 +1,25 @@
 //! Runs one rate with several commit intervals, to find the cheapest that meets the objective.
 
+use std::cmp::Ordering;
 use std::path::{Path, PathBuf};
 
 use super::runs::{discard_report, each_in_its_directory, refuse_lossy, say_injected, write_report};
 use super::{Config, Rig};
-use crate::analysis::{Kind, Study, Upgrade, cheapest, interval_name};
+use crate::analysis::{Decision, Kind, Question, Study, Upgrade, cheapest, decision, expense, interval_name};
 use crate::exit::{Exit, Failure};
 use crate::model::config::CommitInterval;
-use crate::model::units::Rate;
+use crate::model::result::{RunInfo, StepReport};
+use crate::model::units::{Rate, Seconds};
 use crate::output::console::say;
 use crate::output::findings;
 
-/// Returns the cheapest of `intervals` that is sustained and meets the objective of the rig's configuration.
+/// Returns the cheapest of `intervals` that is sustained and meets the objective of the rig's configuration. A run
+/// that confirms one lasts for `max` at most.
 pub(crate) async fn run(
     rig: &mut Rig,
     rate: Rate,
     intervals: &[CommitInterval],
+    max: Seconds,
 ) -> Result<CommitInterval, Failure> {
     // An interval that the other options rule out is refused before anything is run or replaced.
     let with = |&interval| rig.config_with(|run| run.commit.autocommit_duration_ms = interval);
@@ -24,23 +28,21 @@ pub(crate) async fn run(
     discard_report(&output_dir)?;
     let names = intervals.iter().map(|&interval| interval_name(interval).replace(' ', ""));
     let places = each_in_its_directory(rig.config(), names)?;
-    let (mut steps, mut directories, mut ran) = (Vec::new(), Vec::new(), Ok(()));
-    for (config, place) in configs.into_iter().zip(places) {
-        if directories.contains(&place.output.output_dir) {
-            continue;
+    let mut tried = Vec::<Tried>::new();
+    let ran = async {
+        for (config, place) in configs.into_iter().zip(places) {
+            if tried.iter().all(|one| one.config.output.output_dir != place.output.output_dir) {
+                let config = Config { rates: vec![rate], output: place.output, ..config };
+                tried.push(Tried { config, step: None });
+                let last = tried.len() - 1;
+                tried[last].run(rig).await?;
+            }
         }
-        say(&format!("commit interval {}", interval_name(config.info.run.commit.autocommit_duration_ms)));
-        let config = Config { rates: vec![rate], output: place.output, ..config };
-        let mut finished = Vec::new();
-        ran = rig.sweep(&config, &mut finished).await;
-        if let Some(step) = finished.pop() {
-            steps.push(step);
-            directories.push(config.output.output_dir);
-        }
-        if ran.is_err() {
-            break;
-        }
+        confirm(rig, &mut tried, max).await
     }
+    .await;
+    let finished = tried.into_iter().filter_map(|one| Some((one.step?, one.config.output.output_dir)));
+    let (steps, directories): (Vec<_>, Vec<_>) = finished.unzip();
     say_injected(rig.config(), steps.iter());
     let best = conclude(&output_dir, &directories, rig.upgrade);
     let has_objective = !rig.config().info.objective.is_empty();
@@ -50,6 +52,56 @@ pub(crate) async fn run(
     let goal = if has_objective { "meets the objective" } else { "sustains the rate" };
     let message = format!("no commit interval {goal}; try other --commit-intervals");
     best.ok_or(Failure { exit: Exit::AssertionFailed, message })
+}
+
+/// A commit interval, and the result of its last run.
+struct Tried {
+    config: Config,
+    step: Option<StepReport>,
+}
+
+impl Tried {
+    async fn run(&mut self, rig: &mut Rig) -> Result<(), Failure> {
+        let info = &self.config.info;
+        let length = if info.until_decided { ", until it is decided" } else { "" };
+        say(&format!("commit interval {}{length}", interval_name(info.run.commit.autocommit_duration_ms)));
+        let mut finished = Vec::new();
+        let ran = rig.sweep(&self.config, &mut finished).await;
+        self.step = finished.pop();
+        ran
+    }
+}
+
+/// Runs the cheapest interval that may meet the objective until that is decided, and the next if it doesn't.
+async fn confirm(rig: &mut Rig, tried: &mut [Tried], max: Seconds) -> Result<(), Failure> {
+    let (question, run) = (Question::of(&rig.config().info), &rig.config().info.run);
+    // A lossy run outweighs any choice, and its files must stay.
+    let is_lossy = tried.iter().flat_map(|one| &one.step).any(|step| refuse_lossy(step).is_err());
+    if question.objective.is_empty()
+        || max <= run.seconds_to_stream
+        || run.consumer_pause.is_some()
+        || is_lossy
+    {
+        return Ok(());
+    }
+    let mut by_expense = Vec::from_iter(tried);
+    let of = |one: &Tried| one.step.as_ref().map(expense);
+    by_expense.sort_by(|a, b| of(a).partial_cmp(&of(b)).unwrap_or(Ordering::Equal));
+    for one in by_expense {
+        let decided = one.step.as_ref().map(|step| decision(&question.objective, step));
+        if decided == Some(Decision::Undecided) && !one.config.info.until_decided {
+            let longer = rig.config_with(|run| {
+                run.commit = one.config.info.run.commit.clone();
+                run.last_at_most(max);
+            })?;
+            one.config.info = RunInfo { until_decided: true, ..longer.info };
+            one.run(rig).await?;
+        }
+        if one.step.as_ref().is_some_and(|step| question.is_met(step)) {
+            break;
+        }
+    }
+    Ok(())
 }
 
 /// Prints what the results in `directories` say, and writes their report.

@@ -3,21 +3,19 @@
 use std::time::Duration;
 
 use crate::analysis::timeline::TimelineRow;
-use crate::measure::theil_sen_slope;
+use crate::measure::Trend;
 use crate::model::events::{Consumed, ConsumerSummary, Produced, ProducerSummary};
 use crate::model::lease::{LeaseLossCause, LostLease};
 use crate::model::result::{Outcome, Process, Verdict};
 use crate::model::units::Rate;
-use crate::model::workload::PartitionBy;
 use crate::system::machine::ResourceUsage;
 
 /// The figures that a verdict is derived from.
 pub(super) struct Evidence<'a> {
     pub(crate) rate: Rate,
-    pub(crate) partition_by: PartitionBy,
+    pub(crate) trend: Trend,
     pub(crate) commit_interval: Duration,
     pub(crate) interval_seconds: f64,
-    pub(crate) warmup_seconds: f64,
     /// The longest time that the bench stood still, and an embedded store with it.
     pub(crate) bench_pause_seconds: f64,
     pub(crate) producers: &'a [Process<Produced>],
@@ -30,16 +28,9 @@ pub(super) struct Evidence<'a> {
     pub(crate) timeline: &'a [TimelineRow],
 }
 
-const MIN_ACHIEVED: f64 = 0.99;
-const MIN_ACHIEVED_IF_LATE_ONCE: f64 = 0.95;
+/// One late wake-up may delay a producer by this much.
 const MAX_LATE_WAKE_UP_SECONDS: f64 = 0.2;
-const MAX_BACKLOG_GROWTH: f64 = 0.01;
-/// More than one, since the trend passes over the few rows of a neighbouring tooth.
-const MAX_SAWTOOTH_COMMITS: f64 = 2.0;
 const MAX_LAG_INTERVALS: f64 = 3.0;
-/// With `--partition-by key`, the gaps between the messages of a table vary. One in 20,000 is longer than this many mean
-/// gaps.
-const MAX_GAPS: f64 = 10.0;
 const BUSY_CORE: f64 = 0.9;
 /// Pauses from this length on count against the harness. On a busy machine, a role may lose its processors for less.
 const LONG_PAUSE_SECONDS: f64 = 0.5;
@@ -48,8 +39,8 @@ const MAX_THROTTLED_SHARE: f64 = 0.05;
 /// A pacer is late if the p99 of its send delay is above this. It wakes every millisecond.
 const LATE_PACER_US: u64 = 20_000;
 
-/// Returns the verdict, with the reasons against `sustained`.
-pub(super) fn verdict(evidence: &Evidence<'_>) -> Verdict {
+/// Returns the verdict, with the reasons against `sustained`, and whether it is tentative.
+pub(super) fn verdict(evidence: &Evidence<'_>) -> (Verdict, bool) {
     let is_whole = evidence.consumer.is_whole();
     let lost_lease = |consumer: &Process<Consumed>| {
         evidence.lost_leases.iter().find(|lost| lost.consumer == consumer.number)
@@ -57,9 +48,10 @@ pub(super) fn verdict(evidence: &Evidence<'_>) -> Verdict {
     let of_lease =
         |consumer: &Process<Consumed>| Some(format!("the {} {}", consumer.name, lost_lease(consumer)?.loss));
     let mut reasons: Vec<_> = evidence.consumers.iter().filter_map(of_lease).collect();
+    let ProducerSummary { planned, committed, .. } = evidence.producer;
+    let is_open = evidence.trend == Trend::Unknown && reasons.is_empty() && committed >= planned;
     if is_whole {
-        let checks = [evidence.shortfall(), evidence.growth(), evidence.lag(), evidence.too_short()];
-        reasons.extend(checks.into_iter().flatten());
+        reasons.extend(evidence.falling_behind());
     } else {
         // This isn't just a consumer that had not caught up: messages that it had not read yet don't count as lost.
         reasons.push("committed messages did not come through whole".to_owned());
@@ -89,91 +81,51 @@ pub(super) fn verdict(evidence: &Evidence<'_>) -> Verdict {
     let harness_bound = !bounds.is_empty()
         || evidence.lost_leases.iter().any(|lost| lost.loss.cause == LeaseLossCause::NotScheduled);
     reasons.extend(bounds);
-    Verdict { outcome, harness_bound, reasons }
+    let is_tentative = is_open && matches!(outcome, Outcome::Sustained | Outcome::Degrading);
+    (Verdict { outcome, harness_bound, reasons }, is_tentative)
 }
 
 impl Evidence<'_> {
+    /// The trend decides. Where it can't, a rate is sustained unless it is plainly behind.
+    fn falling_behind(&self) -> Vec<String> {
+        let reasons = match self.trend {
+            Trend::Growing { slope, margin } => {
+                let [ms, margin_ms, percent] = [1e3 * slope, 1e3 * margin, 100.0 / (1.0 + slope)];
+                let growth = format!(
+                    "the backlog grows: the latency rises by {ms:.0} ± {margin_ms:.0} ms a second, so {percent:.0} % of the rate are carried"
+                );
+                vec![self.shortfall(), Some(growth)]
+            }
+            Trend::Level if self.producer.committed >= self.producer.planned => Vec::new(),
+            _ => vec![self.shortfall(), self.lag(), self.too_short()],
+        };
+        reasons.into_iter().flatten().collect()
+    }
+
+    fn last_sending(&self) -> Option<&TimelineRow> {
+        self.timeline.iter().rfind(|row| row.sent > 0)
+    }
+
+    /// Whether the producers ended behind the schedule that was drawn, by a hundredth of the run.
     fn shortfall(&self) -> Option<String> {
+        let late_seconds = self.last_sending()?.send_delay.as_ref()?.max_us as f64 / 1e6;
+        let is_late = late_seconds > MAX_LATE_WAKE_UP_SECONDS.max(self.producer.sending_seconds / 100.0);
         let (achieved, target) = (self.producer.achieved_rate?, self.rate.per_second());
-        (achieved < MIN_ACHIEVED * target && !self.was_late_only_at_the_end(achieved / target)).then(|| {
-            format!("achieved {achieved:.1} a second, {:.1} % of the target", 100.0 * achieved / target)
-        })
-    }
-
-    /// The achieved `share` of the rate goes by the last message, so in a short run one late wake-up lowers it. A producer
-    /// that can't keep up waits for the queue, or is late with many messages.
-    fn was_late_only_at_the_end(&self, share: f64) -> bool {
-        let kept_up = |producer: &ProducerSummary| {
-            // The p85 of the delays of a producer that just achieves enough.
-            let max_seconds = 0.85 * (1.0 - MIN_ACHIEVED) * producer.sending_seconds;
-            producer.committed == producer.planned
-                && producer.held_up_seconds < max_seconds
-                && producer.send_delay.as_ref().is_some_and(|delay| delay.p85_us as f64 / 1e6 < max_seconds)
-        };
-        share >= MIN_ACHIEVED_IF_LATE_ONCE
-            && (1.0 - share) * self.producer.sending_seconds < MAX_LATE_WAKE_UP_SECONDS
-            && self.producers.iter().all(|producer| kept_up(&producer.account.summary))
-    }
-
-    /// The timeline rows while messages were sent, without the warm-up, a consumer's pause and its catching up, and the
-    /// last, partial interval.
-    fn sending(&self) -> impl Iterator<Item = &TimelineRow> {
-        let last = self.timeline.iter().rposition(|row| row.sent > 0).unwrap_or(0);
-        self.timeline[..last]
-            .iter()
-            .filter(|row| !row.is_paused)
-            .filter(|row| row.time_from_start_seconds - self.interval_seconds >= self.warmup_seconds)
-    }
-
-    fn growth(&self) -> Option<String> {
-        let points: Vec<_> =
-            self.sending().map(|row| (row.time_from_start_seconds, row.backlog as f64)).collect();
-        let (slope, rate) = (theil_sen_slope(&points)?, self.rate.per_second());
-        // The backlog goes up and down with the commits, so a few intervals of a short run show no trend.
-        let grows = points.len() >= 5 && slope > MAX_BACKLOG_GROWTH * rate;
-        let gained = slope * (points.last()?.0 - points.first()?.0);
-        (grows && !self.is_sawtooth(gained) && !self.has_caught_up(&points)).then(|| {
-            format!(
-                "the backlog grows by {slope:.1} messages a second, {:.1} % of the rate",
-                100.0 * slope / rate
-            )
-        })
-    }
-
-    /// Whether the backlog `gained` these messages only because each row samples it later after a commit than the one before.
-    /// That explains up to about one commit's messages. Real growth also makes them wait longer, by the same share of the time.
-    fn is_sawtooth(&self, gained: f64) -> bool {
-        let longest_wait = |row: &TimelineRow| {
-            Some((row.time_from_start_seconds, row.latency.as_ref()?.max_us as f64 / 1e6))
-        };
-        let waits: Vec<_> = self.sending().filter_map(longest_wait).collect();
-        let commit_seconds = self.commit_interval.as_secs_f64();
-        // Messages that are still waiting have no latency yet.
-        let silent_rows =
-            self.sending().fold(0, |rows, row| if row.latency.is_some() { 0 } else { rows + 1 });
-        f64::from(silent_rows) * self.interval_seconds <= commit_seconds
-            && gained <= MAX_SAWTOOTH_COMMITS * commit_seconds * self.rate.per_second()
-            && theil_sen_slope(&waits).is_some_and(|slope| slope <= MAX_BACKLOG_GROWTH)
-    }
-
-    /// Whether the store stalled, and the backlog of the stall was gone before the end of the sending. Without a stall, the
-    /// sawtooth that commits make of the backlog could hide a slow growth from this check.
-    fn has_caught_up(&self, points: &[(f64, f64)]) -> bool {
-        const SOME: usize = 3;
-        let at_first = points.iter().take(SOME).map(|point| point.1).fold(0.0, f64::max);
-        let at_last = points.iter().rev().take(SOME).map(|point| point.1).fold(f64::INFINITY, f64::min);
-        self.consumer.store_stalls.count + self.producer.store_stalls.count > 0 && at_last <= at_first
+        (self.producer.committed < self.producer.planned || (is_late && achieved < 0.99 * target)).then(
+            || format!("achieved {achieved:.1} a second, {:.1} % of the target", 100.0 * achieved / target),
+        )
     }
 
     fn lag(&self) -> Option<String> {
-        let at_end = self.timeline.iter().rfind(|row| row.sent > 0)?;
-        let lag_seconds = at_end.lag_us? as f64 / 1e6;
+        let at_end = self.last_sending()?;
+        // A table with rare keys has a lag where nothing was due, but no backlog.
+        let lag_seconds = (at_end.lag_us? as f64 / 1e6).min(at_end.backlog as f64 / self.rate.per_second());
         let p99_seconds = self.consumer.latency.as_ref().map_or(0.0, |latency| latency.p99_us as f64 / 1e6);
+        // A stall that lasts to the end is in the p99 itself.
+        let usual_seconds = p99_seconds.min((self.producer.sending_seconds / 4.0).max(1.0));
         // The row has the lag at the end of its interval, which is up to one interval after the last message was due.
-        let max_seconds = MAX_LAG_INTERVALS * self.commit_interval.as_secs_f64()
-            + p99_seconds
-            + self.interval_seconds
-            + self.longest_gap_seconds();
+        let max_seconds =
+            MAX_LAG_INTERVALS * self.commit_interval.as_secs_f64() + usual_seconds + self.interval_seconds;
         (lag_seconds > max_seconds)
             .then(|| format!("at the end of sending the consumer was {lag_seconds:.2} s behind, more than {max_seconds:.2} s"))
     }
@@ -186,16 +138,6 @@ impl Evidence<'_> {
         (p50_seconds > max_seconds).then(|| {
             format!("with a p50 of {p50_seconds:.1} s, a run of {seconds:.1} s doesn't show that the rate is carried; raise --duration")
         })
-    }
-
-    /// How long the table with the fewest messages may go without one by chance, in seconds. 0 unless messages are
-    /// partitioned by key.
-    fn longest_gap_seconds(&self) -> f64 {
-        let received = self.consumers.iter().map(|consumer| consumer.account.summary.received);
-        match (self.partition_by, received.filter(|received| *received > 0).min()) {
-            (PartitionBy::Key, Some(fewest)) => MAX_GAPS * self.producer.sending_seconds / fewest as f64,
-            _ => 0.0,
-        }
     }
 
     /// The name, the resource usage and the working time in seconds of each process.
@@ -259,6 +201,8 @@ mod tests {
     use crate::model::role::Kind;
     use serde_json::{Value, json};
 
+    const GROWING: Trend = Trend::Growing { slope: 0.25, margin: 0.01 };
+
     fn latency(p99_us: u64) -> Value {
         json!({ "count": 1000, "min_us": 1, "mean_us": 50.0, "p50_us": 50, "p75_us": 75, "p85_us": 85, "p95_us": 95,
                 "p99_us": p99_us, "max_us": p99_us, "unsupported_percentiles": [] })
@@ -271,7 +215,7 @@ mod tests {
         other_consumers: Vec<Value>,
         timeline: Vec<TimelineRow>,
         bench_pause_seconds: f64,
-        partition_by: PartitionBy,
+        trend: Trend,
     }
 
     impl Run {
@@ -286,6 +230,7 @@ mod tests {
                 received: 1_000,
                 backlog: 500 + u64::from(second % 3),
                 lag_us: Some(150_000),
+                send_delay: serde_json::from_value(latency(900)).unwrap(),
                 ..TimelineRow::default()
             };
             Self {
@@ -309,7 +254,7 @@ mod tests {
                 other_consumers: Vec::new(),
                 timeline: (1..=21).map(row).collect(),
                 bench_pause_seconds: 0.0,
-                partition_by: PartitionBy::RoundRobin,
+                trend: Trend::Level,
             }
         }
 
@@ -319,6 +264,10 @@ mod tests {
         }
 
         fn verdict(&self) -> Verdict {
+            self.judged().0
+        }
+
+        fn judged(&self) -> (Verdict, bool) {
             let account: Produced = serde_json::from_value(self.producer.clone()).unwrap();
             let producers = [Process { name: "producer".to_owned(), number: 1, table: 1, account }];
             let all = || std::iter::once(&self.consumer).chain(&self.other_consumers);
@@ -331,10 +280,9 @@ mod tests {
             let consumers: Vec<_> = consumers.collect();
             verdict(&Evidence {
                 rate: "1000".parse().unwrap(),
-                partition_by: self.partition_by,
+                trend: self.trend,
                 commit_interval: Duration::from_millis(100),
                 interval_seconds: 1.0,
-                warmup_seconds: 2.0,
                 bench_pause_seconds: self.bench_pause_seconds,
                 producer: &producers[0].account.summary,
                 consumer: &consumers[0].account.summary,
@@ -354,123 +302,56 @@ mod tests {
     }
 
     #[test]
-    fn a_rate_that_is_not_reached_degrades() {
+    fn the_trend_decides_whatever_the_arrivals_drew() {
         let mut run = Run::well();
-        run.producer["achieved_rate"] = json!(989.0);
-        let verdict = run.verdict();
-        assert_eq!(verdict.to_string(), "degrading");
-        assert!(verdict.reasons[0].contains("98.9 % of the target"), "{verdict:?}");
+        run.producer["achieved_rate"] = json!(900.0);
+        for (trend, outcome, is_tentative) in [
+            (Trend::Level, Outcome::Sustained, false),
+            (Trend::Unknown, Outcome::Sustained, true),
+            (GROWING, Outcome::Degrading, false),
+        ] {
+            run.trend = trend;
+            assert_eq!((run.verdict().outcome, run.judged().1), (outcome, is_tentative));
+        }
+        assert!(run.verdict().reasons[0].contains("250 ± 10 ms a second, so 80 % of the rate"));
     }
 
     #[test]
-    fn one_late_wake_up_at_the_end_of_a_short_run_is_no_shortfall() {
-        for (field, value, outcome) in [
-            ("/achieved_rate", json!(970.0), Outcome::Sustained),
-            ("/achieved_rate", json!(940.0), Outcome::Degrading),
-            ("/send_delay/p85_us", json!(15_000), Outcome::Degrading),
-            ("/held_up_seconds", json!(0.03), Outcome::Degrading),
-            ("/committed", json!(19_400), Outcome::Degrading),
+    fn a_run_without_a_trend_degrades_tentatively_if_it_is_plainly_behind() {
+        let late: fn(&mut Run) = |run| {
+            run.producer["achieved_rate"] = json!(950.0);
+            run.timeline[19].send_delay = serde_json::from_value(latency(1_000_000)).unwrap();
+        };
+        for (change, reason) in [
+            (late, "95.0 % of the target"),
+            (
+                |run| (run.timeline[19].lag_us, run.timeline[19].backlog) = (Some(1_500_000), 1_500),
+                "1.50 s behind",
+            ),
+            (|run| run.consumer["latency"]["p50_us"] = json!(11_000_000), "raise --duration"),
         ] {
             let mut run = Run::well();
-            (run.producer["sending_seconds"], run.producer["achieved_rate"]) = (json!(1.03), json!(970.0));
-            *run.producer.pointer_mut(field).unwrap() = value;
-            assert_eq!(run.verdict().outcome, outcome, "{field}");
+            change(&mut run);
+            assert_eq!(run.verdict().outcome, Outcome::Sustained, "{reason}");
+            run.trend = Trend::Unknown;
+            let (verdict, is_tentative) = run.judged();
+            assert!(is_tentative && verdict.outcome == Outcome::Degrading, "{verdict:?}");
+            assert!(verdict.reasons[0].contains(reason), "{verdict:?}");
         }
-    }
-
-    #[test]
-    fn a_growing_backlog_degrades_and_one_that_goes_up_and_down_does_not() {
-        let mut run = Run::well();
-        for (second, row) in run.timeline.iter_mut().enumerate() {
-            row.backlog = 500 + 11 * second as u64;
-        }
-        assert!(run.verdict().reasons[0].contains("the backlog grows by 11.0"), "{:?}", run.verdict());
-        for (second, row) in run.timeline.iter_mut().enumerate() {
-            row.backlog = if second % 2 == 0 { 100 } else { 900 };
-        }
-        assert_eq!(run.verdict().outcome, Outcome::Sustained);
-    }
-
-    #[test]
-    fn a_backlog_that_stays_within_a_commit_degrades_only_if_the_latency_rises_too() {
-        for (messages, wait_us, outcome) in
-            [(12, 0, Outcome::Sustained), (12, 12_000, Outcome::Degrading), (50, 0, Outcome::Degrading)]
-        {
-            let mut run = Run::well();
-            run.timeline.truncate(10);
-            for (second, row) in (0..).zip(&mut run.timeline) {
-                row.backlog = messages * second;
-                row.latency = serde_json::from_value(latency(100_000 + wait_us * second)).unwrap();
-            }
-            assert_eq!(run.verdict().outcome, outcome, "{messages} messages, {wait_us} us more a second");
-            run.timeline[8].latency = None;
-            assert_eq!(run.verdict().outcome, Outcome::Degrading);
-        }
-    }
-
-    #[test]
-    fn a_backlog_of_a_stall_that_is_caught_up_with_is_no_growth() {
-        let mut run = Run::well();
-        run.consumer["store_stalls"] = json!({ "count": 1, "longest_seconds": 10.0, "total_seconds": 10.0 });
-        for (second, row) in run.timeline.iter_mut().enumerate() {
-            let stalled = (5..17).contains(&second).then(|| 1_000 * (second as u64 - 4));
-            row.backlog = 500 + stalled.unwrap_or(0);
-        }
-        assert_eq!(run.verdict().outcome, Outcome::Sustained, "{:?}", run.verdict());
-        // Without a stall of the store, it is the trend that counts.
-        run.consumer["store_stalls"]["count"] = json!(0);
-        assert!(run.verdict().reasons[0].contains("the backlog grows"), "{:?}", run.verdict());
-        // So it does where the backlog stays.
-        run.consumer["store_stalls"]["count"] = json!(1);
-        run.timeline[16..].iter_mut().for_each(|row| row.backlog = 12_500);
-        assert!(run.verdict().reasons[0].contains("the backlog grows"), "{:?}", run.verdict());
-    }
-
-    #[test]
-    fn a_backlog_of_a_pause_is_no_growth_and_one_that_stays_is_a_lag() {
-        let mut run = Run::well();
-        for (second, row) in run.timeline.iter_mut().enumerate().take(19).skip(8) {
-            (row.backlog, row.is_paused) = (1_000 * (second as u64 - 7), true);
-        }
-        assert_eq!(run.verdict().outcome, Outcome::Sustained, "{:?}", run.verdict());
-        for row in &mut run.timeline[8..] {
-            (row.is_paused, row.lag_us) = (true, Some(12_000_000));
-        }
-        let verdict = run.verdict();
-        assert_eq!(verdict.outcome, Outcome::Degrading);
-        assert!(verdict.reasons[0].contains("12.00 s behind"), "{verdict:?}");
-    }
-
-    #[test]
-    fn a_consumer_far_behind_at_the_end_degrades() {
-        let mut run = Run::well();
-        run.timeline[19].lag_us = Some(1_500_000);
-        let verdict = run.verdict();
-        assert_eq!(verdict.outcome, Outcome::Degrading);
-        assert!(verdict.reasons[0].contains("1.50 s behind"), "{verdict:?}");
-    }
-
-    #[test]
-    fn a_run_that_is_over_before_most_messages_arrive_is_not_sustained() {
-        let mut run = Run::well();
-        run.consumer["latency"]["p50_us"] = json!(7_300_000);
-        assert_eq!(run.verdict().outcome, Outcome::Sustained);
-        run.producer["sending_seconds"] = json!(5.0);
-        assert_eq!(run.verdict().outcome, Outcome::Degrading);
     }
 
     #[test]
     fn a_table_whose_keys_are_rare_is_not_behind_where_nothing_was_due() {
         let mut run = Run::well();
-        let mut rare = run.consumer.clone();
-        rare["received"] = json!(40);
-        run.other_consumers.push(rare);
-        run.timeline[19].lag_us = Some(4_000_000);
-        assert_eq!(run.verdict().outcome, Outcome::Degrading);
-        run.partition_by = PartitionBy::Key;
+        (run.trend, run.timeline[19].lag_us) = (Trend::Unknown, Some(8_000_000));
         assert_eq!(run.verdict().outcome, Outcome::Sustained);
-        run.timeline[19].lag_us = Some(8_000_000);
-        assert_eq!(run.verdict().outcome, Outcome::Degrading);
+    }
+
+    #[test]
+    fn messages_that_were_never_sent_degrade_a_rate_for_sure() {
+        let mut run = Run::well();
+        run.producer["committed"] = json!(19_400);
+        assert_eq!((run.verdict().outcome, run.judged().1), (Outcome::Degrading, false));
     }
 
     #[test]
@@ -543,7 +424,7 @@ mod tests {
         let mut busy = Run::well();
         busy.consumer["resources"]["cpu_seconds"] = json!(19.0);
         assert!(!busy.verdict().harness_bound);
-        busy.producer["achieved_rate"] = json!(900.0);
+        busy.trend = GROWING;
         assert_eq!(busy.verdict().to_string(), "degrading (harness-bound)");
 
         let mut stood_still = Run::well();
@@ -568,7 +449,7 @@ mod tests {
         );
 
         let mut late = Run::well();
-        late.producer["achieved_rate"] = json!(900.0);
+        late.trend = GROWING;
         late.producer["send_delay"] = latency(300_000);
         assert!(late.verdict().harness_bound);
         // Held up by the store, a pacer is late through no fault of the harness.

@@ -2,6 +2,7 @@
 
 mod children;
 mod embedded;
+mod length;
 mod objective;
 mod setup;
 mod start;
@@ -16,6 +17,7 @@ use crate::bench::runs::{self, Runs};
 use crate::exit::Exit;
 use crate::model::units::{Rate, grouped};
 use crate::output::console::{self, say};
+pub(super) use length::Length;
 pub(super) use objective::ObjectiveArgs;
 pub(super) use setup::SetupArgs;
 
@@ -26,6 +28,7 @@ pub(super) use setup::SetupArgs;
 #[derive(Debug, ClapArgs)]
 #[command(override_usage = "s3mq bench [OPTIONS] --rate <PER_SECOND>
        s3mq bench [OPTIONS] --range-start <PER_SECOND> --range-end <PER_SECOND> --range-step <PER_SECOND>")]
+#[command(mut_arg("seconds_to_stream", Length::option))]
 pub(super) struct Args {
     /// Messages per second, instead of a range
     #[arg(long, value_name = "PER_SECOND", conflicts_with_all = ["range_start", "range_end", "range_step"])]
@@ -63,6 +66,9 @@ pub(super) struct Args {
     baseline: BaselineArgs,
 
     #[command(flatten)]
+    length: Length,
+
+    #[command(flatten)]
     setup: SetupArgs,
 }
 
@@ -72,7 +78,7 @@ const MAX_RATES: usize = 10_000;
 /// Runs `s3mq plan`, or `s3mq bench --dry-run`.
 pub(super) fn plan(args: Args) -> Result<Exit, Failure> {
     let rates = args.rates()?;
-    let setup = args.setup.read()?;
+    let setup = args.length.read(args.setup)?;
     runs::check("", &[], &rates, &setup.info.run)?;
     let (records, is_embedded) = (setup.args.records()?, setup.args.is_embedded());
     let plan = Plan::of(&setup.info, records.as_ref(), &rates, args.repeat, &setup.args.output, is_embedded);
@@ -82,6 +88,9 @@ pub(super) fn plan(args: Args) -> Result<Exit, Failure> {
         plan.rates.iter().for_each(console::say_json);
     } else {
         say(plan.to_string().trim_end());
+    }
+    if args.length.is_auto {
+        say("this is the most: with --duration auto, a rate ends once it is decided");
     }
     if setup.args.transport.has_kafka() {
         say("this is the Delta side; Kafka's turns take as long again");
@@ -95,7 +104,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         return plan(args);
     }
     let rates = args.rates()?;
-    let mut setup = args.setup.read()?;
+    let mut setup = args.length.read(args.setup)?;
     let objective = args.objective.record(&mut setup.info, &rates)?;
     let baseline = args.baseline.read(&setup.info, args.repeat, &setup.args.output.output_dir)?;
     let mut rig = setup.start(&rates).await?;

@@ -2,7 +2,7 @@
 
 use clap::Args as ClapArgs;
 
-use super::bench::{ObjectiveArgs, SetupArgs};
+use super::bench::{Length, ObjectiveArgs, SetupArgs};
 use crate::analysis::Found;
 use crate::bench::both;
 use crate::bench::capacity::Capacity;
@@ -15,7 +15,7 @@ use crate::output::console::{say, say_json};
 /// Doubles the rate from 1,000 messages a second until it fails twice, then bisects to within 5 %. A run that is three times
 /// as long confirms the result.
 #[derive(Debug, ClapArgs)]
-#[command(mut_arg("seconds_to_stream", |arg| arg.default_value("20")),
+#[command(mut_arg("seconds_to_stream", |arg| Length::option(arg).default_value("20").help("How long each rate streams")),
           mut_arg("output_dir", |arg| arg.default_value("capacity-results")))]
 pub(super) struct Args {
     #[command(flatten)]
@@ -30,10 +30,18 @@ pub(super) struct Args {
     max_seconds: Seconds,
 
     #[command(flatten)]
+    length: Length,
+
+    #[command(flatten)]
     setup: SetupArgs,
 }
 
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
+    if args.length.is_auto {
+        return Err(Failure::usage(
+            "--duration auto is for bench and tune; give a time, and check the capacity with a bench afterwards",
+        ));
+    }
     let mut setup = args.setup.read()?;
     let max_rate = |length| args.max_rate.into_iter().chain(setup.args.max_rate_in_memory(length)).min();
     let capacity = Capacity::new(&setup.info.run, args.max_seconds, max_rate)?;

@@ -6,7 +6,9 @@ use std::path::PathBuf;
 use clap::Args as ClapArgs;
 
 use super::failure::Failure;
+use crate::analysis::interval_in_words;
 use crate::exit::Exit;
+use crate::measure::CONFIDENCE;
 use crate::model::units::grouped;
 use crate::output::console::{say, warn};
 use crate::output::{HlogSum, aligned};
@@ -37,6 +39,7 @@ pub(super) fn run(args: Args) -> Result<Exit, Failure> {
             unknown.join(", ")
         ));
     }
+    let bounds = sum.sections().map(|sections| sections.bounds([50.0, 99.0], CONFIDENCE)).unwrap_or_default();
     let rows = sum.tags().into_iter().filter_map(|(tag, latencies)| {
         let summary = latencies.summary()?;
         let ms = |us: f64| format!("{:.3}", us / 1e3);
@@ -54,5 +57,11 @@ pub(super) fn run(args: Args) -> Result<Exit, Failure> {
     });
     let table = aligned(rows, &[]);
     say(if table.is_empty() { "nothing was measured" } else { table.trim_end() });
+    let known = bounds.iter().filter(|bounds| bounds.low_us > 0);
+    let sure: Vec<_> =
+        known.map(|bounds| format!("p{} is {}", bounds.percentile, interval_in_words(bounds))).collect();
+    if !sure.is_empty() {
+        say(&format!("95 % sure, if the rate was sustained: {}", sure.join(", ")));
+    }
     Ok(Exit::Ok)
 }

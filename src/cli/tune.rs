@@ -2,21 +2,21 @@
 
 use clap::Args as ClapArgs;
 
-use super::bench::{ObjectiveArgs, SetupArgs};
+use super::bench::{Length, ObjectiveArgs, SetupArgs};
 use super::config_file::{given_flags, is_typed};
 use crate::analysis::Assertion;
 use crate::bench::tune;
 use crate::exit::{Exit, Failure};
 use crate::model::config::CommitInterval;
-use crate::model::units::Rate;
+use crate::model::units::{Rate, Seconds};
 use crate::output::console::say;
 
 /// Find the cheapest commit interval that meets an objective at one rate
 ///
-/// A shorter interval lowers the latency and takes more requests. Runs each interval, marks the dominated ones, and prints a
-/// bench command with the winner.
+/// A shorter interval lowers the latency and takes more requests. Runs each interval, and then the cheapest that may meet
+/// the objective until that is decided. Prints a bench command with the winner.
 #[derive(Debug, ClapArgs)]
-#[command(mut_arg("seconds_to_stream", |arg| arg.default_value("20")),
+#[command(mut_arg("seconds_to_stream", |arg| Length::option(arg).default_value("20")),
           mut_arg("output_dir", |arg| arg.default_value("tune-results")),
           mut_arg("autocommit_duration_ms", |arg| arg.hide(true)))]
 pub(super) struct Args {
@@ -36,6 +36,13 @@ pub(super) struct Args {
     )]
     commit_intervals: Vec<CommitInterval>,
 
+    /// Time limit of each run that confirms an interval. None is run unless this is longer than --seconds-to-stream
+    #[arg(long, value_name = "SECONDS", default_value = "10m")]
+    max_seconds: Seconds,
+
+    #[command(flatten)]
+    length: Length,
+
     #[command(flatten)]
     setup: SetupArgs,
 }
@@ -46,10 +53,14 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
             "--autocommit-duration-ms is what is looked for: give --commit-intervals",
         ));
     }
-    let mut setup = args.setup.read()?;
+    let mut setup = args.length.read(args.setup)?;
     let objective = args.objective.only_for(Some(args.rate)).record(&mut setup.info, &[args.rate])?;
+    let fits =
+        setup.args.max_rate_in_memory(args.max_seconds).map(|max| max.per_second() / args.rate.per_second());
+    let max = Seconds::try_from(args.max_seconds.as_f64() * fits.unwrap_or(1.0).min(1.0))
+        .map_err(Failure::usage)?;
     let mut rig = setup.start(&[args.rate]).await?;
-    let tuned = tune::run(&mut rig, args.rate, &args.commit_intervals).await;
+    let tuned = tune::run(&mut rig, args.rate, &args.commit_intervals, max).await;
     let best = rig.end(tuned).await?;
     say(&format!("to confirm it in a longer run:\n    {}", bench_command(args.rate, best, &objective)));
     Ok(Exit::Ok)
@@ -57,8 +68,17 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
 
 /// The bench with this commit interval, and otherwise the options of this command.
 fn bench_command(rate: Rate, interval: CommitInterval, objective: &[Assertion]) -> String {
-    let own =
-        ["rate", "slo", "assert", "commit-intervals", "seconds-to-stream", "quiet", "json", "output-dir"];
+    let own = [
+        "rate",
+        "slo",
+        "assert",
+        "commit-intervals",
+        "seconds-to-stream",
+        "max-seconds",
+        "quiet",
+        "json",
+        "output-dir",
+    ];
     let mut words = vec![format!("s3mq bench --rate {rate} --autocommit-duration-ms {interval}")];
     words.extend(given_flags(&own));
     words.push("--assert sustained".to_owned());

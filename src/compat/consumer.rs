@@ -133,6 +133,7 @@ pub async fn run(
         pause: config.pause.filter(|_| config.subscription.is_none()),
         interval: config.interval,
         percentiles: config.percentiles,
+        reports_lateness: false,
     };
     let report = |event| pass_on(event, |event| sink.report(event));
     let receiver =

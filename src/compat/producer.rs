@@ -56,6 +56,7 @@ pub async fn run<Error: From<QueueError>>(
     let settings = Settings {
         anchor: config.queue.anchor.clone(),
         schedule: config.schedule,
+        end: Default::default(),
         grace: config.grace,
         commit_interval: config.commit_interval,
         commits_together: config.queue.group_commit.is_some(),

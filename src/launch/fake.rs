@@ -25,6 +25,7 @@ pub(crate) struct Actor {
     pub(crate) role: Role,
     pub(crate) stop: CancellationToken,
     start_us: watch::Receiver<i64>,
+    end: producer::EarlyEnd,
     events: mpsc::UnboundedSender<Event>,
 }
 
@@ -71,6 +72,7 @@ impl Actor {
             consumer::run(&role.consumer(), topic, &role.anchor, &stop, files).await.map(drop)
         } else {
             let settings = producer::Settings::of(&role.producer(), role.anchor.clone())?;
+            let settings = producer::Settings { end: self.end.clone(), ..settings };
             let start = async { Ok(self.start_ns().await) };
             producer::run(&role.producer(), &settings, topic, &stop, start, report).await.map(drop)
         }
@@ -85,14 +87,22 @@ impl<Script: Fn(Actor) -> Play + Send + Sync, Play: Future<Output = ()> + Send +
         let role = serde_json::from_str(&serde_json::to_string(role)?)?;
         let ((events, heard), (start, start_us), stop) =
             (mpsc::unbounded_channel(), watch::channel(0), CancellationToken::new());
-        let task = JoinSet::from_iter([self.0(Actor { role, stop: stop.clone(), start_us, events })]);
-        Ok(Box::new(Task { heard, start, stop, task }))
+        let end = producer::EarlyEnd::default();
+        let task = JoinSet::from_iter([self.0(Actor {
+            role,
+            stop: stop.clone(),
+            start_us,
+            end: end.clone(),
+            events,
+        })]);
+        Ok(Box::new(Task { heard, start, end, stop, task }))
     }
 }
 
 struct Task {
     heard: mpsc::UnboundedReceiver<Event>,
     start: watch::Sender<i64>,
+    end: producer::EarlyEnd,
     stop: CancellationToken,
     task: JoinSet<()>,
 }
@@ -105,6 +115,10 @@ impl Worker for Task {
 
     async fn start_at(&mut self, start_us: i64) {
         self.start.send_replace(start_us);
+    }
+
+    async fn end_after(&mut self, messages: u64) {
+        self.end.after(messages);
     }
 
     fn ask_to_end(&mut self) {

@@ -57,6 +57,10 @@ impl Worker for Child {
         self.tell(&format!("{start_us}\n")).await;
     }
 
+    async fn end_after(&mut self, messages: u64) {
+        self.tell(&format!("{messages}\n")).await;
+    }
+
     fn ask_to_end(&mut self) {
         Child::ask_to_end(self);
     }

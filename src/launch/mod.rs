@@ -58,6 +58,9 @@ pub(crate) trait Worker: Send {
     /// Tells a producer that is ready when its schedule starts, in Unix microseconds.
     async fn start_at(&mut self, start_us: i64);
 
+    /// Tells a producer that has started to end its schedule after so many `messages` of all producers together.
+    async fn end_after(&mut self, messages: u64);
+
     /// Asks it to end in order. Its remaining events can still be read.
     fn ask_to_end(&mut self);
 

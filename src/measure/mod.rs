@@ -1,6 +1,8 @@
 //! Pure calculations: histograms, percentiles, and the account of a run's messages. No storage, no files, no clock.
 
+mod confidence;
 mod latency;
+mod lateness;
 mod ledger;
 mod meter;
 mod percentiles;
@@ -8,7 +10,9 @@ mod run;
 mod stages;
 mod trend;
 
+pub(crate) use confidence::{Bounds, CONFIDENCE, Sections};
 pub use latency::{Latencies, LatencySummary};
+pub(crate) use lateness::{Commit, Lateness, Trend};
 pub use ledger::{Follows, Integrity, Ledger, StreamIntegrity};
 pub use meter::{Meter, PercentileRow, REPORTED_PERCENTILES, Sample};
 pub(crate) use percentiles::is_supported;

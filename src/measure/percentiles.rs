@@ -22,6 +22,14 @@ impl Percentiles {
         self.0.iter().copied()
     }
 
+    /// These and the default ones, which the tables always show.
+    pub(crate) fn and_usual(&self) -> Self {
+        let mut all = [&self.0[..], &REPORTED_PERCENTILES].concat();
+        all.sort_by(f64::total_cmp);
+        all.dedup();
+        Self(all)
+    }
+
     /// Their names as columns: `p50`, `p99.9`.
     pub fn names(&self) -> impl Iterator<Item = String> {
         self.iter().map(|percentile| format!("p{percentile}"))
@@ -72,12 +80,13 @@ impl fmt::Display for Percentiles {
     }
 }
 
+pub(super) const MIN_MESSAGES_BEYOND: f64 = 10.0;
+
 /// Whether `count` values support a percentile, which means that ten of them are expected beyond it. With fewer, another
 /// run may well give a very different value. The 99th needs a thousand values, the median twenty.
 pub(crate) fn is_supported(percentile: f64, count: u64) -> bool {
-    const MIN_BEYOND: f64 = 10.0;
     // A tolerance for rounding errors: 99.9 % of 10,000 leave 9.999999999999432.
-    count as f64 * (100.0 - percentile) / 100.0 > MIN_BEYOND - 1e-6
+    count as f64 * (100.0 - percentile) / 100.0 > MIN_MESSAGES_BEYOND - 1e-6
 }
 
 /// A percentile that was chosen, and its value.

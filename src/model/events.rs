@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Interval;
 
 pub use crate::measure::LatencySummary;
-use crate::measure::{ChosenPercentile, Integrity, Latencies, Sample, StageSummary};
+use crate::measure::{ChosenPercentile, Commit, Integrity, Latencies, Sample, StageSummary};
 use crate::model::cost::Load;
 use crate::model::kafka::KafkaLimits;
 use crate::model::lease::LeaseLoss;
@@ -36,6 +36,8 @@ pub(crate) enum Event {
     Sent(Box<SentInterval>),
     /// An interval of a consumer's timeline is over.
     Received(ReceivedInterval),
+    /// How late the commits have come so far. Consumers of a bench report it about once a second, and at their end.
+    Lateness { commits: Vec<Commit> },
     /// Something other than messages happened that may affect their latency.
     Mark(Mark),
     /// A checkpoint of a table was written.

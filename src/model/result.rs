@@ -10,7 +10,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
-use crate::measure::LatencySummary;
+use crate::measure::{Bounds, LatencySummary};
 use crate::model::config::{CommitInterval, DeadlineArgs, MessageArgs, PollArgs, PollPolicy, RunArgs};
 use crate::model::cost::{Cost, Prices};
 use crate::model::events::{Consumed, ConsumerSummary, MaintenanceRound, Mark, Produced, ProducerSummary};
@@ -132,6 +132,9 @@ pub(crate) struct RunInfo {
     /// The options of each rate.
     #[serde(flatten)]
     pub(crate) run: RunArgs,
+    /// Whether a rate ended once its objective was decided, and `seconds_to_stream` was only its limit.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) until_decided: bool,
     /// Size and format of the messages.
     #[serde(flatten)]
     pub(crate) message: MessageArgs,
@@ -265,6 +268,13 @@ pub(crate) struct StepReport {
     pub(crate) fleet: Option<FleetReport>,
     /// The verdict on this rate.
     pub(crate) verdict: Verdict,
+    /// Whether the run was too short to tell `sustained` from `degrading`.
+    #[serde(default)]
+    pub(crate) tentative: bool,
+    /// The 95 % confidence intervals of the latency's percentiles. Empty in older results, and unless the rate is sustained:
+    /// otherwise its latency depends on the length of the run.
+    #[serde(default)]
+    pub(crate) confidence_intervals: Vec<Bounds>,
     /// The cost of requests and storage.
     pub(crate) cost: Cost,
     /// The medians of a PUT, a conditional PUT and two GETs of small objects together, before the first rate, in
@@ -307,6 +317,11 @@ impl StepReport {
     /// Whether an object store carried the messages, so that there are requests and files.
     pub(crate) fn has_store(&self) -> bool {
         self.transport == TransportKind::Delta
+    }
+
+    /// The 95 % confidence interval of a percentile, if it has one.
+    pub(crate) fn bounds(&self, percentile: f64) -> Option<&Bounds> {
+        self.confidence_intervals.iter().find(|bounds| bounds.percentile == percentile)
     }
 
     /// Whether the cost leaves out the requests of every role's start and end.

@@ -172,6 +172,7 @@ impl Role {
             poll: info.poll_options(),
             flow: defaults(),
             subscription: run.subscription,
+            bench_arrival: Some(run.arrival.arrival),
         }
     }
 }

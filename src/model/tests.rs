@@ -31,6 +31,7 @@ pub(crate) fn info_of(flags: &str) -> RunInfo {
         store_traits: Default::default(),
         kafka: None,
         workers: None,
+        until_decided: false,
         store_model: None,
         faults: None,
         delays: String::new(),

@@ -5,7 +5,8 @@ use super::process_table::process_table;
 use super::table::{Row, UNKNOWN, aligned, kafka_settings, latency_ms, log_age_table, notes, table};
 use crate::analysis::cost::Traffic;
 use crate::analysis::{
-    Answer, CatchUp, Comparison, Kind, Question, Study, Sweep, dominating, interval_name, unmet,
+    Answer, CatchUp, Comparison, Decision, Kind, Question, Study, Sweep, decision, dominating, interval_name,
+    unmet,
 };
 use crate::model::result::{RunInfo, StepReport};
 
@@ -53,11 +54,13 @@ pub(crate) fn injected<'a>(info: &RunInfo, mut steps: impl Iterator<Item = &'a S
 
 /// Whether a rate meets its objective; empty if it has none.
 fn objective_cell(question: &Question, step: &StepReport) -> String {
-    match question.objective.iter().any(|one| one.applies_to(Some(step.rate))) {
-        true if question.is_met(step) => "met".to_owned(),
-        true => "not met".to_owned(),
-        false => String::new(),
-    }
+    let cell = match decision(&question.objective, step) {
+        _ if !question.objective.iter().any(|one| one.applies_to(Some(step.rate))) => "",
+        Decision::Met => "met",
+        Decision::Missed => "not met",
+        Decision::Undecided => "undecided",
+    };
+    cell.to_owned()
 }
 
 /// The latency and cost of each commit interval, and what speaks against it.
@@ -65,7 +68,7 @@ pub(crate) fn of_tuning(sweeps: &[Sweep]) -> String {
     let name = |sweep: &Sweep| interval_name(sweep.question.commit_interval());
     let row = |sweep: &Sweep| {
         let (step, question) = (sweep.first(), &sweep.question);
-        let ms = |percentile| latency_ms(step.consumer.latency.as_ref(), percentile);
+        let ms = |percentile| latency_ms(step, percentile);
         let mut row = vec![
             ("commit interval", name(sweep)),
             ("p50 ms", ms(50)),
@@ -116,7 +119,7 @@ pub(super) fn rate_rows(sweeps: &[Sweep]) -> Vec<Row> {
     let has_fleet = sweeps.iter().flat_map(Sweep::steps).any(|step| step.fleet.is_some());
     let has_pause = sweeps.iter().flat_map(Sweep::steps).any(|step| step.consumer.pause.is_some());
     let row = |sweep: &Sweep, step: &StepReport| {
-        let ms = |percentile| latency_ms(step.consumer.latency.as_ref(), percentile);
+        let ms = |percentile| latency_ms(step, percentile);
         let mut row = Vec::from_iter((sweeps.len() > 1).then(|| ("sweep", sweep.name.clone())));
         row.extend([
             ("rate/s", step.rate.to_string()),

@@ -22,7 +22,7 @@ use serde::Serialize;
 use serde_json::Value;
 use strum::VariantArray;
 
-use crate::measure::{Latencies, Sample, Stage};
+use crate::measure::{Latencies, Sample, Sections, Stage};
 use crate::model::config::{CommitArgs, PollArgs};
 use crate::model::result::{FORMAT_FIELD, readable_format};
 use crate::model::store::comparable_header;
@@ -56,6 +56,9 @@ pub(crate) struct HlogRun {
     pub(crate) poll_interval_ms: f64,
     /// Number of consumers in the log. It keeps a sum from being added to one of its parts.
     pub(crate) consumers: usize,
+    /// Whether messages came in bursts, and so in fewer commits.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_bursts: bool,
 }
 
 /// Writes the intervals of one run.
@@ -219,6 +222,8 @@ pub(crate) struct HlogSum {
     logs: Vec<(String, BTreeMap<String, Value>)>,
     /// Start, length and a digest of the content of each interval, with the index of its log.
     intervals: HashMap<(Duration, Duration, u64), usize>,
+    /// The `e2e` lines of all logs that have latencies.
+    whole: Vec<Interval>,
 }
 
 impl HlogSum {
@@ -260,6 +265,22 @@ impl HlogSum {
         self.logs.iter().filter(|(_, run)| run.is_empty()).map(|(name, _)| name.as_str()).collect()
     }
 
+    /// The latencies from due to delivered over time, as a bench keeps them; `None` unless the logs state their commit
+    /// interval.
+    pub(crate) fn sections(&mut self) -> Option<Sections> {
+        let stated = |field: &str| self.logs.iter().find_map(|(_, run)| run.get(field).cloned());
+        let commit = CommitArgs {
+            autocommit_duration_ms: serde_json::from_value(stated("autocommit_duration_ms")?).ok()?,
+        };
+        let mut sections = Sections::new(commit.interval(), stated("has_bursts").is_some());
+        self.whole.sort_by_key(|line| line.start);
+        for together in self.whole.chunk_by(|a, b| a.start == b.start) {
+            let latencies = sections.interval(together[0].start, together[0].length);
+            together.iter().try_for_each(|line| line.add(&line.histogram()?, latencies)).ok()?;
+        }
+        Some(sections)
+    }
+
     /// The sum for each tag: `e2e` first, then the stages in their order, then unknown tags.
     pub(crate) fn tags(self) -> Vec<(String, Latencies)> {
         let mut tags: Vec<_> = self.tags.into_iter().collect();
@@ -287,6 +308,7 @@ impl HlogSum {
                 (value.value_iterated_to(), value.count_at_value()).hash(digest);
             }
             interval.add(&histogram, self.tags.entry(interval.tag.clone()).or_default())?;
+            self.whole.extend((interval.tag == WHOLE && !histogram.is_empty()).then_some(interval));
         }
         for ((start, length), digest) in digests {
             let digest = (start, length, digest.finish());

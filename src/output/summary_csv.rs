@@ -170,6 +170,9 @@ fn columns(info: &RunInfo, step: &StepReport) -> Vec<(String, Cell)> {
             Some(catch_up) => flag("catch_up_full_speed", catch_up.is_full_speed),
             None => number("catch_up_full_speed", None, 0),
         },
+        us("p99_low", step.bounds(99.0).map(|bounds| bounds.low_us).filter(|&us| us > 0)),
+        us("p99_high", step.bounds(99.0).and_then(|bounds| bounds.high_us)),
+        flag("tentative", step.tentative),
     ]);
     columns
 }

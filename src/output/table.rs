@@ -42,7 +42,7 @@ pub(crate) fn table(info: &RunInfo, steps: &[StepReport]) -> String {
     text += &aligned(rows, &["p75 ms", "p85 ms", "GETs", "PUTs", "sent", "MB/s"]);
     if text.contains(MARK) {
         text.push_str(&format!(
-            "{MARK} fewer than ten messages lie beyond this percentile: it says little\n"
+            "{MARK} too few commits or messages lie beyond this percentile: it says little\n"
         ));
     }
     for step in steps {
@@ -103,10 +103,7 @@ pub(crate) fn runs_table(runs: &[Vec<StepReport>]) -> String {
             format!("{median:.1} ({low:.1}-{high:.1})")
         };
         let latency = |percentile, us: fn(&LatencySummary) -> u64| {
-            let is_unsupported = whole()
-                .filter_map(|step| step.consumer.latency.as_ref())
-                .any(|latency| latency.unsupported_percentiles.contains(&percentile));
-            let mark = if is_unsupported { MARK } else { "" };
+            let mark = if whole().any(|step| says_little(step, percentile)) { MARK } else { "" };
             let ms = |step: &StepReport| Some(us(step.consumer.latency.as_ref()?) as f64 / 1e3);
             format!("{mark}{}", spread(&ms))
         };
@@ -240,7 +237,7 @@ pub(crate) fn percentile_ms(unsupported: &[u8], percentile: u8, us: u64) -> Stri
 }
 
 /// The 50th, 75th, 85th, 95th or 99th percentile in milliseconds, or the maximum for 100; a dash if nothing was measured.
-pub(crate) fn latency_ms(latency: Option<&LatencySummary>, percentile: u8) -> String {
+pub(crate) fn latency_ms(step: &StepReport, percentile: u8) -> String {
     let ms = |latency: &LatencySummary| {
         let us = match percentile {
             50 => latency.p50_us,
@@ -250,14 +247,21 @@ pub(crate) fn latency_ms(latency: Option<&LatencySummary>, percentile: u8) -> St
             99 => latency.p99_us,
             _ => latency.max_us,
         };
-        percentile_ms(&latency.unsupported_percentiles, percentile, us)
+        format!("{}{:.1}", if says_little(step, percentile) { MARK } else { "" }, us as f64 / 1e3)
     };
-    or_dash(latency.map(ms))
+    or_dash(step.consumer.latency.as_ref().map(ms))
+}
+
+/// Whether a percentile of the latency has no upper end. Without an interval, only the messages can be counted.
+fn says_little(step: &StepReport, percentile: u8) -> bool {
+    let has_few = |latency: &LatencySummary| latency.unsupported_percentiles.contains(&percentile);
+    step.bounds(percentile.into()).is_some_and(|bounds| bounds.high_us.is_none())
+        || step.consumer.latency.as_ref().is_some_and(has_few)
 }
 
 fn row(info: &RunInfo, step: &StepReport) -> Row {
     let (producer, consumer) = (&step.producer, &step.consumer);
-    let ms = |percentile| latency_ms(consumer.latency.as_ref(), percentile);
+    let ms = |percentile| latency_ms(step, percentile);
     let puts = [Purpose::DataPut, Purpose::HedgedPut, Purpose::CommitPut]
         .map(|purpose| producer.requests.attempts(purpose))
         .iter()

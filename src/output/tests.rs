@@ -62,6 +62,8 @@ fn what_was_not_measured_is_empty_null_or_a_dash() {
             "clock_uncertainty",
             "pause_caught_up",
             "catch_up_factor",
+            "p99_low",
+            "p99_high",
             "catch_up_full_speed",
             "pause_messages_per_second",
             "producer_rss_growth",

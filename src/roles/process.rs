@@ -41,7 +41,13 @@ impl Process {
             warn(&warning);
         }
         let (sender, line) = args.start_on_stdin.then(oneshot::channel).unzip();
-        let stop = signals::watch_and_read(self.exit_on_stdin_eof, sender)?;
+        // A bench may follow it with the number of messages that the schedule ends after.
+        let ((end_sender, end_line), end) = (oneshot::channel::<String>(), settings.end.clone());
+        let end_sender = Some(end_sender).filter(|_| args.start_on_stdin && self.exit_on_stdin_eof);
+        let stop = signals::watch_and_read(self.exit_on_stdin_eof, sender.into_iter().chain(end_sender))?;
+        tokio::spawn(
+            async move { end_line.await.ok()?.trim().parse().ok().map(|messages| end.after(messages)) },
+        );
         let label = format!("producer {}", args.producer_id);
         let mut progress = Progress::new(&label, settings.schedule.messages(), "messages", self.quiet);
         let (start, report) = (start_ns(line, self.anchor), |event| progress.report(&event));

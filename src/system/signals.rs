@@ -27,10 +27,10 @@ pub fn watch(exit_on_stdin_eof: bool) -> Result<CancellationToken, Failure> {
     watch_and_read(exit_on_stdin_eof, None)
 }
 
-/// Like [`watch`], and sends the first line of standard input to `first_line`.
+/// Like [`watch`], and sends the first lines of standard input to `lines`, one to each.
 pub(crate) fn watch_and_read(
     exit_on_stdin_eof: bool,
-    first_line: Option<oneshot::Sender<String>>,
+    lines: impl IntoIterator<Item = oneshot::Sender<String>>,
 ) -> Result<CancellationToken, Failure> {
     let cannot = |error: std::io::Error| Failure::runtime(format!("cannot watch for signals: {error}"));
     let mut interrupt = signal(SignalKind::interrupt()).map_err(cannot)?;
@@ -43,8 +43,9 @@ pub(crate) fn watch_and_read(
     // disk, and doesn't end the process.
     let _ignored = signal(SignalKind::from_raw(Signal::XFSZ.as_raw())).map_err(cannot)?;
     let stop = CancellationToken::new();
-    if exit_on_stdin_eof || first_line.is_some() {
-        watch_stdin(exit_on_stdin_eof.then(|| stop.clone()), first_line).map_err(cannot)?;
+    let lines = Vec::from_iter(lines);
+    if exit_on_stdin_eof || !lines.is_empty() {
+        watch_stdin(exit_on_stdin_eof.then(|| stop.clone()), lines).map_err(cannot)?;
     }
     let token = stop.clone();
     tokio::spawn(async move {
@@ -64,14 +65,11 @@ pub(crate) fn watch_and_read(
     Ok(token)
 }
 
-/// The maximum length of the first line, in bytes. A checkpoint gets entries of the log in it.
+/// The maximum length of a line, in bytes. A checkpoint gets entries of the log in it.
 const MAX_LINE: u64 = 64 << 20;
 
 /// Reads standard input to its end, and then cancels `stop`.
-fn watch_stdin(
-    stop: Option<CancellationToken>,
-    first_line: Option<oneshot::Sender<String>>,
-) -> std::io::Result<()> {
+fn watch_stdin(stop: Option<CancellationToken>, lines: Vec<oneshot::Sender<String>>) -> std::io::Result<()> {
     // A thread, not a task: it must work when the runtime is busy or stuck.
     std::thread::Builder::new().name("stdin-watch".to_owned()).spawn(move || {
         // A stopped process (SIGSTOP) can't notice the end of standard input.
@@ -81,11 +79,11 @@ fn watch_stdin(
             tracing::debug!("stays stopped if it is stopped when its parent ends: {error}");
         }
         let mut stdin = std::io::stdin().lock();
-        if let Some(first_line) = first_line {
+        for sender in lines {
             let mut line = String::new();
             // A line that isn't valid UTF-8 stays empty.
             let _ = stdin.by_ref().take(MAX_LINE).read_line(&mut line);
-            let _ = first_line.send(line);
+            let _ = sender.send(line);
         }
         let mut bytes = [0; 64];
         while stdin.read(&mut bytes).is_ok_and(|read| read > 0) {}

@@ -62,6 +62,7 @@ fn the_capacity_is_the_highest_rate_that_meets_the_objective() {
 fn the_cheapest_commit_interval_is_found() {
     let tune = s3mq("tune --rate 1000 --seconds-to-stream 3 --commit-intervals 50,300ms,3s --quiet")
         .arg("--slo=p99<2s")
+        .arg("--max-seconds=3")
         .arg("--message-size=100B")
         .run();
     tune.exits(0);
@@ -69,6 +70,7 @@ fn the_cheapest_commit_interval_is_found() {
                    --assert sustained --assert 'p99 < 2000 ms'";
     tune.check(tune.stdout.lines().any(|line| line == command), "the command to copy");
     tune.check(tune.stdout.contains("3000 ms: p99 < 2000 ms is not met"), "why not the cheaper one");
+    tune.check(tune.stdout.contains("p99 < 2000 ms is not yet decided"), "nine commits decide nothing");
     let page = tune.read("tune-results/report.html");
     tune.check(page.contains("<h1>Commit every 300 ms"), "the winner");
     s3mq("report tune-results").in_directory_of(&tune).run().exits(0);
@@ -78,6 +80,49 @@ fn the_cheapest_commit_interval_is_found() {
         .run()
         .exits(4)
         .complains(&["no commit interval"]);
+}
+
+#[test]
+fn an_undecided_choice_is_confirmed_by_a_longer_run() {
+    let tune = s3mq(
+        "tune --rate 200 --seconds-to-stream 1 --commit-intervals 100,500 --slo p50<60s --max-seconds 30",
+    )
+    .arg("--quiet")
+    .run();
+    tune.exits(0).check(tune.stdout.contains("commit interval 500 ms, until it is decided"), "which");
+    tune.check(
+        tune.stdout.contains("Commit every 500 ms.") && tune.stdout.contains("95 % sure"),
+        "the answer",
+    );
+    for (name, is_confirmed) in [("100ms", false), ("500ms", true)] {
+        let file: Value = serde_json::from_str(&tune.read(&format!("tune-results/{name}/200.json"))).unwrap();
+        assert_eq!(file["result"]["producer"]["planned"].as_u64() > Some(2_000), is_confirmed, "{name}");
+    }
+    let report = s3mq("report --markdown tune-results").in_directory_of(&tune).run();
+    report
+        .exits(0)
+        .check(report.stdout.starts_with("**Commit every 500 ms."), "the files give another answer");
+}
+
+#[test]
+fn auto_ends_a_rate_early_and_its_files_give_its_interval() {
+    // No commit is that fast, so the first look decides.
+    let bench = s3mq("bench --rate 200 --duration auto --commit-interval 100ms --slo p50<1ms --quiet --json")
+        .args(["--producers=2", "--consumers=2", "--subscription=s", "--subscription-type=shared"])
+        .run();
+    let row = json_lines(bench.exits(4)).remove(0);
+    assert!(row["planned"].as_u64() < Some(600 * 200) && row["planned"] == row["received"], "{row}");
+    let low_ms = row["p99_low"].as_f64().unwrap() * 1e3;
+    assert!(low_ms <= row["p99"].as_f64().unwrap() * 1e3, "{row}");
+    for command in ["merge benchmark-results/200.hlog", "report --markdown benchmark-results"] {
+        let read = s3mq(command).in_directory_of(&bench).run();
+        read.exits(0)
+            .check(read.stdout.contains(&format!(" {low_ms:.1} ms ")), format_args!("not {low_ms} ms"));
+    }
+    s3mq("capacity --duration auto").run().refuses(&["--duration auto", "give a time"]);
+    s3mq("bench --rate 5 --duration auto --consumer-pause 1")
+        .run()
+        .refuses(&["--consumer-pause", "give a time"]);
 }
 
 #[test]
@@ -112,7 +157,10 @@ fn decisions_follow_from_their_files() {
     let found = json_lines(capacity.exits(0)).pop().unwrap();
     recompute(&capacity, &format!("capacity capacity-results {}", found["rate"]));
     recompute(&capacity, "report capacity-results");
-    let tune = s3mq("tune --rate 3000 --seconds-to-stream 1 --commit-intervals 100,500 --slo p99<60s").run();
+    let tune = s3mq(
+        "tune --rate 3000 --seconds-to-stream 1 --commit-intervals 100,500 --slo p99<60s --max-seconds 2",
+    )
+    .run();
     let best =
         tune.exits(0).stdout.split_whitespace().skip_while(|word| *word != "--autocommit-duration-ms").nth(1);
     recompute(&tune, &format!("tune tune-results {} 60000", best.unwrap()));

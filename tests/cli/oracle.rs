@@ -83,7 +83,7 @@ fn the_figures_of_a_few_messages_are_what_the_raw_values_give() {
     );
     let latency = &results.json("2")["result"]["consumer"]["latency"];
     assert_eq!(latency["unsupported_percentiles"], serde_json::json!([50, 75, 85, 95, 99]));
-    assert!(results.stdout.contains("\n~ fewer than ten messages"), "{}", results.stdout);
+    assert!(results.stdout.contains("\n~ too few commits or messages"), "{}", results.stdout);
     results.agree_with_the_oracle(&["2"]);
     results.are_of_the_schema();
 }

@@ -36,6 +36,19 @@ fn fails(finished: &Finished, words: &str) {
 }
 
 #[test]
+fn a_fleet_ends_a_rate_once_it_is_decided() {
+    let store = Store::start();
+    let workers = ["a", "b"].map(|name| worker(&store, name).spawn());
+    let bench = "bench --rate 200 --duration auto --commit-interval 1s --producers 2 --assert p50<1ms --json";
+    let led = leader(&store, bench).run();
+    let row: Value = serde_json::from_str(&led.exits(4).stdout).unwrap();
+    assert!(row["planned"].as_u64() < Some(600 * 200) && row["planned"] == row["received"], "{row}");
+    for worker in workers.map(Running::finish) {
+        worker.exits(0);
+    }
+}
+
+#[test]
 fn a_fleet_gives_the_files_of_a_local_bench_and_stores_them() {
     let store = Store::start();
     let bench = "bench --rate 200 --seconds-to-stream 2 --producers 2 --consumers 2 --raw-output --preload-versions 3 \

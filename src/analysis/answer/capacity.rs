@@ -2,7 +2,7 @@
 
 use super::Answer;
 use super::sweep::{verdict, why};
-use crate::analysis::{Found, Sweep};
+use crate::analysis::{Decision, Found, Sweep, decision};
 
 impl Answer {
     /// The rate that a search `found` among those of `sweep`, and how certain it is.
@@ -32,6 +32,9 @@ impl Answer {
         let remarks = [
             Some(format!("{}, {confirmed}.", verdict(step, question))),
             missed.map(|step| format!("{}: {}.", verdict(step, question), why(step, question))),
+            missed.filter(|step| decision(&question.objective, step) == Decision::Undecided).map(|step| {
+                format!("A longer run may give another result at {} messages/s.", step.rate.grouped())
+            }),
             open.map(|why| format!("At least: {why}.")),
         ];
         let mut answer = Self::about(step, question, headline);

@@ -9,13 +9,14 @@ mod tune;
 use std::fmt;
 
 use super::CatchUp;
-use super::figure::{dollars, latency};
+use super::doubt::interval_in_words;
+use super::figure::{Figure, dollars, latency};
 use super::footprint::{Footprint, Stored};
 use super::question::Question;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::{Rate, grouped};
 
-pub(crate) use tune::{cheapest, dominating};
+pub(crate) use tune::{cheapest, dominating, expense};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Answer {
@@ -68,7 +69,27 @@ impl KeyFigure {
         }
         let floor =
             question.floor_seconds(step, 99.0).map(|floor| format!("floor about {}; ", latency(floor)));
-        Some(Self::new("p99 latency", p99 + &margin, format!("{}median {p50}", floor.unwrap_or_default())))
+        let sure = Self::sure(step, 99.0).map(|sure| sure + "; ").unwrap_or_default();
+        let median = step.bounds(50.0).filter(|bounds| bounds.low_us > 0);
+        let median = median.map(|bounds| format!(", {}", interval_in_words(bounds))).unwrap_or_default();
+        let note = format!("{sure}{}median {p50}{median}", floor.unwrap_or_default());
+        Some(Self::new("p99 latency", p99 + &margin, note))
+    }
+
+    /// The confidence interval of a percentile, if anything is known of it.
+    fn sure(step: &StepReport, percentile: f64) -> Option<String> {
+        let bounds = step.bounds(percentile).filter(|bounds| bounds.low_us > 0)?;
+        Some(format!("95 % sure: {}", interval_in_words(bounds)))
+    }
+
+    /// The percentiles of the objective other than p99.
+    fn limited(step: &StepReport, question: &Question) -> impl Iterator<Item = Self> {
+        question.percentiles(step).into_iter().filter(|&percentile| percentile != 99.0).filter_map(
+            |percentile| {
+                let value = latency(Figure::Percentile(percentile).of(step).ok()?);
+                Some(Self::new(format!("p{percentile} latency"), value, Self::sure(step, percentile)?))
+            },
+        )
     }
 
     /// How many times as fast as the producers a consumer read after its pause; `None` without one.
@@ -104,7 +125,7 @@ impl KeyFigure {
     /// The figures of a rate. One that isn't sustained has no steady state, and so no footprint or cost.
     fn all(step: &StepReport, question: &Question) -> Vec<Self> {
         let mut figures = Vec::from_iter(Self::latency(step, question));
-        figures.extend(Self::catch_up(step));
+        figures.extend(Self::limited(step, question).chain(Self::catch_up(step)));
         if step.verdict.outcome != Outcome::Sustained {
             let note = format!("of {}; {} lost", grouped(step.to_receive()), grouped(step.consumer.lost()));
             figures.push(Self::new("messages received", grouped(step.consumer.received), note));
@@ -154,7 +175,13 @@ impl Answer {
             is_good: Some(question.is_met(step)),
             rate: step.rate,
             figures: KeyFigure::all(step, question),
-            remarks: machine.into_iter().chain(broker).chain(durability).collect(),
+            remarks: question
+                .doubts(step)
+                .into_iter()
+                .chain(machine)
+                .chain(broker)
+                .chain(durability)
+                .collect(),
             production: question.production(step),
             caveat: question.caveat(),
         }

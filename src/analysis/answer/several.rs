@@ -2,6 +2,7 @@
 
 use super::{Answer, KeyFigure};
 use crate::analysis::assertion::in_words;
+use crate::analysis::doubt::differ_by_noise;
 use crate::analysis::figure::Figure;
 use crate::analysis::{Comparison, Sweep};
 use crate::model::result::{Outcome, StepReport};
@@ -83,6 +84,7 @@ impl Answer {
             );
             let own_caveat = own.caveat.filter(|_| caveat.is_none()).map(|caveat| format!(" {caveat}"));
             remarks.push(format!("{}: {}{}", sweep.name, own.headline, own_caveat.unwrap_or_default()));
+            remarks.extend(question.doubts(step).map(|doubts| format!("{}: {doubts}", sweep.name)));
         }
         remarks
             .push("Single runs vary: `s3mq compare` tests a difference, from five runs a side.".to_owned());
@@ -106,7 +108,7 @@ fn leader(sweeps: &[Sweep], rate: Rate) -> String {
     let has_objective = sweeps.iter().any(|sweep| !sweep.question.objective.is_empty());
     let passing = passing(sweeps, rate);
     let is_judged = has_objective && passing.iter().all(|(sweep, _)| !sweep.question.objective.is_empty());
-    let p99s = passing.iter().map(|(sweep, step)| Some((&sweep.name, p99(step)?)));
+    let p99s = passing.iter().map(|(sweep, step)| Some((&sweep.name, p99(step)?, *step)));
     let mut p99s = p99s.collect::<Option<Vec<_>>>().unwrap_or_default();
     p99s.sort_by(|a, b| a.1.total_cmp(&b.1));
     let passes = match (is_judged, has_objective) {
@@ -118,10 +120,12 @@ fn leader(sweeps: &[Sweep], rate: Rate) -> String {
         ([], _) => format!("none {passes}"),
         ([(only, _)], _) => format!("only {} {passes}", only.name),
         (some, _) if some.len() < sweeps.len() => format!("{} of {} sweeps pass", some.len(), sweeps.len()),
-        (_, [(name, lowest), (_, next), ..]) if next / lowest >= ALIKE => {
+        (_, [(name, lowest, best), (_, next, other), ..])
+            if next / lowest >= ALIKE && !differ_by_noise(best, other, 99.0) =>
+        {
             format!("{name} has the lowest p99")
         }
-        (_, [(first, _), (second, _), ..]) => format!("{first} and {second} have about the same p99"),
+        (_, [(first, ..), (second, ..), ..]) => format!("{first} and {second} have about the same p99"),
         _ => format!("each {passes}"),
     }
 }

@@ -3,6 +3,7 @@
 use super::Answer;
 use crate::analysis::assertion::{in_words, is_too_dear, unmet};
 use crate::analysis::blame::blame;
+use crate::analysis::doubt::{Decision, decision};
 use crate::analysis::question::Question;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::grouped;
@@ -27,6 +28,17 @@ impl Answer {
             }
         } else if steps.len() > 1 {
             answer.remarks.insert(0, "That is the highest rate tried.".to_owned());
+        }
+        // The answer rests on the lower rates too, and on the one that fails.
+        let is_open = |other: &&&StepReport| {
+            other.rate != step.rate && decision(&question.objective, other) == Decision::Undecided
+        };
+        let open: Vec<_> =
+            steps.iter().take(met.len() + 1).filter(is_open).map(|step| step.rate.grouped()).collect();
+        if !open.is_empty() {
+            answer
+                .remarks
+                .push(format!("A longer run may give another result at {} messages/s.", open.join(" and ")));
         }
         // A shorter interval costs more, and adds to the load of a store that is behind already.
         let may_shorten = steps.iter().take(met.len() + 1).all(|step| {

@@ -136,6 +136,7 @@ fn compared(s3: &Side, kafka: &Side) -> Option<Answer> {
             side.met().1.map(|step| format!("{name}: {}: {}.", verdict(step, question), why(step, question))),
         );
         let Some(step) = side.at(rate) else { continue };
+        remarks.extend(question.doubts(step).map(|doubts| format!("{name}: {doubts}")));
         let machine = step.verdict.reasons.last().filter(|_| step.verdict.harness_bound);
         remarks.extend(match step.kafka_limits.quota().or(step.kafka_limits.of_client()) {
             // The reason for its failure has said it.

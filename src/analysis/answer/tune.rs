@@ -4,13 +4,14 @@ use super::Answer;
 use super::sweep::{verdict, why};
 use crate::analysis::Sweep;
 use crate::analysis::cost::Traffic;
+use crate::analysis::doubt::{Decision, decision, differ_by_noise};
 use crate::analysis::question::interval_name;
 use crate::model::config::CommitInterval;
-use crate::model::result::Outcome;
+use crate::model::result::{Outcome, StepReport};
 
 /// Dollars a month, then requests a second, which decide where requests are free.
-fn expense(sweep: &Sweep) -> (f64, f64) {
-    (sweep.first().cost.usd_per_month(), Traffic::of(sweep.first()).load().requests())
+pub(crate) fn expense(step: &StepReport) -> (f64, f64) {
+    (step.cost.usd_per_month(), Traffic::of(step).load().requests())
 }
 
 fn p99_us(sweep: &Sweep) -> Option<u64> {
@@ -23,14 +24,18 @@ fn candidates(sweeps: &[Sweep]) -> impl Iterator<Item = &Sweep> {
 
 /// The cheapest commit interval that is sustained and meets the objective.
 pub(crate) fn cheapest(sweeps: &[Sweep]) -> Option<&Sweep> {
-    candidates(sweeps).reduce(|best, next| if expense(next) < expense(best) { next } else { best })
+    candidates(sweeps)
+        .reduce(|best, next| if expense(next.first()) < expense(best.first()) { next } else { best })
 }
 
 /// A commit interval that meets the objective, and is both faster and cheaper than `sweep`'s.
 pub(crate) fn dominating<'a>(sweeps: &'a [Sweep], sweep: &Sweep) -> Option<&'a Sweep> {
     let mine = p99_us(sweep).filter(|_| sweep.first().has_steady_state())?;
-    candidates(sweeps)
-        .find(|other| p99_us(other).is_some_and(|us| us < mine) && expense(other) < expense(sweep))
+    candidates(sweeps).find(|other| {
+        p99_us(other).is_some_and(|us| us < mine)
+            && !differ_by_noise(other.first(), sweep.first(), 99.0)
+            && expense(other.first()) < expense(sweep.first())
+    })
 }
 
 impl Answer {
@@ -59,6 +64,24 @@ impl Answer {
                 "{} may be cheaper: its run was too short to leave the start and end out of its cost; raise --seconds-to-stream.",
                 interval_name(short.question.commit_interval())
             );
+        }
+        let percentile = question.percentiles(step).pop().unwrap_or(99.0);
+        let name = |sweep: &Sweep| interval_name(sweep.question.commit_interval());
+        for other in sweeps.iter().filter(|other| other.name != best.name) {
+            if differ_by_noise(step, other.first(), percentile) {
+                answer.remarks.push(format!(
+                    "In p{percentile}, {} and {} differ only by noise.",
+                    name(best),
+                    name(other)
+                ));
+            }
+            if expense(other.first()) < expense(step)
+                && decision(&question.objective, other.first()) == Decision::Undecided
+            {
+                answer
+                    .remarks
+                    .push(format!("{} is cheaper, and a longer run may find it enough.", name(other)));
+            }
         }
         if !has_objective {
             answer.is_good = None;

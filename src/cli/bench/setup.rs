@@ -143,6 +143,7 @@ impl SetupArgs {
             store_traits: Default::default(),
             kafka: None,
             workers: self.fleet.workers,
+            until_decided: false,
             store_model: injected.model.as_ref().map(described),
             faults: injected.faults.as_ref().map(|faults| self.faults.described(faults)),
             delays: self.faults.delays.values(),

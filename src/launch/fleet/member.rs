@@ -129,6 +129,10 @@ impl Worker for Remote {
         self.outbox.send(&Order::Tell(self.id, Cue::StartAt(start_us)));
     }
 
+    async fn end_after(&mut self, messages: u64) {
+        self.outbox.send(&Order::Tell(self.id, Cue::EndAfter(messages)));
+    }
+
     fn ask_to_end(&mut self) {
         self.outbox.send(&Order::Tell(self.id, Cue::AskToEnd));
     }

@@ -42,6 +42,7 @@ pub(super) enum Order {
 #[serde(rename_all = "snake_case")]
 pub(super) enum Cue {
     StartAt(i64),
+    EndAfter(u64),
     AskToEnd,
     End,
 }

@@ -189,6 +189,7 @@ async fn relay(
                     return Err(format!("it got its start time {late_ms} ms too late; is the host or the store overloaded?"));
                 }
                 Some(Cue::StartAt(start_us)) => role.start_at(start_us).await,
+                Some(Cue::EndAfter(messages)) => role.end_after(messages).await,
                 Some(Cue::AskToEnd) => role.ask_to_end(),
                 Some(Cue::End) | None => return Err("it was ended".to_owned()),
             },

@@ -77,6 +77,10 @@ pub(crate) struct ConsumerArgs {
 
     #[command(flatten)]
     pub(crate) subscription: SubscriptionArgs,
+
+    /// How the bench that started it spreads messages over time; `None` if it was started by hand.
+    #[arg(skip)]
+    pub(crate) bench_arrival: Option<crate::model::workload::Arrival>,
 }
 
 impl ConsumerArgs {

@@ -116,7 +116,16 @@ pub struct RunArgs {
 /// half.
 pub const MAX_PRELOADED_VERSIONS: u64 = 10_000_000;
 
+/// The longest that a rate streams with `--duration auto`.
+pub(crate) const MAX_UNTIL_DECIDED: Seconds = Seconds::whole(600);
+
 impl RunArgs {
+    /// Has rates stream for `max` unless they are ended earlier. The default warm-up is then that of a short run.
+    pub(crate) fn last_at_most(&mut self, max: Seconds) {
+        self.seconds_to_stream = max;
+        self.warmup_seconds.get_or_insert((max.as_f64() / 10.0).min(3.0));
+    }
+
     /// Fills in the defaults that depend on other flags, and resets the options that `transport` doesn't have. Returns an
     /// error if flags can't be combined.
     pub(crate) fn validated(mut self, transport: TransportKind) -> Result<Self, String> {

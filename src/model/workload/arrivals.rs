@@ -160,6 +160,12 @@ impl Arrivals {
         arrivals
     }
 
+    /// Leaves the schedule at most `max` messages. Returns how long it is then, in microseconds.
+    pub(crate) fn end_after(&mut self, max: u64) -> i64 {
+        self.messages = self.messages.min(max);
+        self.rate.due_us(self.messages)
+    }
+
     /// Whether the schedule has no more messages.
     pub(crate) fn is_over(&self) -> bool {
         self.next.number >= self.messages

@@ -48,6 +48,14 @@ pub enum Schedule {
 }
 
 impl Schedule {
+    /// The same schedule with at most `max` messages of all producers together.
+    pub(crate) fn at_most(mut self, max: u64) -> Self {
+        if let Self::Paced { messages, .. } = &mut self {
+            *messages = max.min(*messages);
+        }
+        self
+    }
+
     /// The number of messages that this producer sends; `None` if it isn't known in advance.
     pub fn messages(&self) -> Option<u64> {
         match *self {

@@ -24,6 +24,7 @@ pub(super) struct Chart {
     /// The places on the horizontal axis at which lines have values, in ascending order.
     pub(super) places: Vec<Place>,
     pub(super) lines: Vec<Line>,
+    pub(super) bands: Vec<Band>,
     /// Whether lines continue across places without a value.
     pub(super) joins_gaps: bool,
     /// Events on the horizontal axis.
@@ -58,6 +59,14 @@ pub(super) struct Line {
     /// The index of its colour. Lines of the same colour differ in whether they are dashed.
     pub(super) colour: usize,
     pub(super) is_dashed: bool,
+}
+
+/// The 95 % confidence intervals of a line's values.
+pub(super) struct Band {
+    /// The index of the line.
+    pub(super) line: usize,
+    /// For each place of the chart, the lower end and the upper one, which may be unknown.
+    pub(super) ends: Vec<Option<(f64, Option<f64>)>>,
 }
 
 /// An event that may affect latency, such as a checkpoint.
@@ -172,9 +181,14 @@ impl Chart {
         };
         let xs: Vec<_> = self.places.iter().map(|place| place.at).chain(rules(true)).collect();
         let values = self.lines.iter().flat_map(|line| &line.values).copied().flatten();
+        let ends = self
+            .bands()
+            .flat_map(|band| &band.ends)
+            .flatten()
+            .flat_map(|&(low, high)| [low, high.unwrap_or(low)]);
         Frame {
             x: Axis::of(self.x, &xs),
-            y: Axis::of(self.y, &values.chain(rules(false)).collect::<Vec<_>>()),
+            y: Axis::of(self.y, &values.chain(ends).chain(rules(false)).collect::<Vec<_>>()),
         }
     }
 
@@ -200,6 +214,31 @@ impl Chart {
         } }
     }
 
+    /// The bands that have an interval.
+    fn bands(&self) -> impl Iterator<Item = &Band> {
+        self.bands.iter().filter(|band| band.ends.iter().any(Option::is_some))
+    }
+
+    /// A band, with a bar for each interval. One without an upper end goes on in dots to the top of the chart.
+    fn band(&self, frame: &Frame, band: &Band) -> Markup {
+        let line = &self.lines[band.line];
+        let bar = |place: usize| {
+            let (low, high) = band.ends[place]?;
+            let top = frame.y_of(high.or(line.values[place])?)?;
+            Some((frame.x_of(self.places[place].at)?, frame.y_of(low)?, top, high.is_none()))
+        };
+        let bars: Vec<_> = (0..self.places.len()).filter_map(bar).collect();
+        let around = bars.iter().map(|bar| (bar.0, bar.1)).chain(bars.iter().rev().map(|bar| (bar.0, bar.2)));
+        let points: String = around.map(|(x, y)| format!("{x:.2},{y:.1} ")).collect();
+        html! { g class={ "band c" (line.colour) } {
+            svg viewBox="0 0 100 100" preserveAspectRatio="none" { polygon points=(points) {} }
+            @for &(x, low, top, is_open) in &bars {
+                line x1=(percent(x)) x2=(percent(x)) y1=(percent(low)) y2=(percent(top)) {}
+                @if is_open { line.open x1=(percent(x)) x2=(percent(x)) y1=(percent(top)) {} }
+            }
+        } }
+    }
+
     pub(super) fn draw(&self) -> Markup {
         let frame = self.frame();
         let drawn = || self.lines.iter().filter(|line| line.values.iter().any(Option::is_some));
@@ -217,6 +256,7 @@ impl Chart {
                     }
                     (frame.grid())
                     text x="50%" y="100%" dy="36" text-anchor="middle" { (self.x_name) }
+                    @for band in self.bands() { (self.band(&frame, band)) }
                     @for line in drawn().rev() { (self.line(&frame, line)) }
                     @for rule in self.rules.iter().filter_map(|rule| frame.rule(rule, self.is_falling)) { (rule) }
                     @for pin in self.pins.iter().filter_map(|pin| frame.pin(pin, self.is_falling)) { (pin) }
@@ -225,6 +265,12 @@ impl Chart {
                 ul.legend {
                     @for line in drawn() {
                         li class={ "c" (line.colour) @if line.is_dashed { " dashed" } } { (line.name) }
+                    }
+                    @if let Some(band) = self.bands().next() {
+                        li class={ "band c" (self.lines[band.line].colour) } {
+                            "95 % sure"
+                            @if self.bands().flat_map(|band| &band.ends).flatten().any(|ends| ends.1.is_none()) { "; dotted: upper end unknown" }
+                        }
                     }
                     @if self.pins.iter().any(|pin| pin.kind == PinKind::Failed) { li.failed { "fails" } }
                     @for what in marked { li class={ "mark " (what.replace(' ', "-")) } { (what) } }
@@ -247,12 +293,17 @@ impl Chart {
         html! {
             div.scroll tabindex="0" role="region" aria-label={ "Values: " (self.title) } {
                 table {
-                    thead { tr { th scope="col" { (self.x_name) } @for line in &self.lines { th scope="col" { (line.name) } } } }
+                    thead { tr { th scope="col" { (self.x_name) } @for line in &self.lines { th scope="col" { (line.name) } }
+                        @for band in self.bands() { @for end in ["low", "high"] { th scope="col" { (self.lines[band.line].name) " " (end) } } }
+                    } }
                     tbody {
                         @for (index, place) in self.places.iter().enumerate() {
                             tr data-x=(format!("{:.2}", frame.x_of(place.at).unwrap_or(0.0))) {
                                 td { (place.name) }
                                 @for line in &self.lines { td { (line.values[index].map_or_else(String::new, number)) } }
+                                @for (low, high) in self.bands().map(|band| band.ends[index].unzip()) {
+                                    @for end in [low, high.flatten()] { td { (end.map_or_else(String::new, number)) } }
+                                }
                             }
                         }
                     }

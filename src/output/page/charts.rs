@@ -1,7 +1,7 @@
 //! The charts of latency and cost.
 
 use super::axis::Scale;
-use super::chart::{COLOURS, Chart, GREY, Line, Place, Rule};
+use super::chart::{Band, COLOURS, Chart, GREY, Line, Place, Rule};
 use crate::analysis::{Assertion, Sweep, dollars};
 use crate::measure::{Latencies, Percentiles};
 use crate::model::result::{Outcome, StepReport};
@@ -56,6 +56,13 @@ impl<'a> Curves<'a> {
         curve.points.iter().find(|point| point.0 == percentile).map(|point| point.1)
     }
 
+    /// The confidence interval of the same.
+    pub(super) fn ends_ms(&self, sweep: usize, rate: Rate, percentile: f64) -> Option<(f64, Option<f64>)> {
+        self.ms(sweep, rate, percentile)?;
+        let bounds = self.sweeps[sweep].step(rate)?.bounds(percentile).filter(|bounds| bounds.low_us > 0)?;
+        Some((bounds.low_us as f64 / 1e3, bounds.high_us.map(|us| us as f64 / 1e3)))
+    }
+
     /// The floor of the same.
     pub(super) fn floor_ms(&self, sweep: usize, rate: Rate, percentile: f64) -> Option<f64> {
         let sweep = &self.sweeps[sweep];
@@ -82,8 +89,12 @@ impl<'a> Curves<'a> {
         let (sweeps, rates) = (self.sweeps, all_rates(self.sweeps));
         let others = [99.0, 50.0].into_iter().filter(|&other| sweeps.len() == 1 && other != self.percentile);
         let shown: Vec<_> = [self.percentile].into_iter().chain(others).collect();
-        let mut lines = Vec::new();
+        let (mut lines, mut bands) = (Vec::new(), Vec::new());
         for (index, sweep) in sweeps.iter().enumerate() {
+            bands.extend((lines.len()..).zip(&shown).map(|(line, &percentile)| Band {
+                line,
+                ends: rates.iter().map(|&rate| self.ends_ms(index, rate, percentile)).collect(),
+            }));
             lines.extend(shown.iter().enumerate().map(|(place, &percentile)| Line {
                 name: sweep.name_of(sweeps, &format!("p{percentile}")),
                 values: rates.iter().map(|&rate| self.ms(index, rate, percentile)).collect(),
@@ -100,6 +111,7 @@ impl<'a> Curves<'a> {
         }
         Chart {
             rules: latency_rules(sweeps, None),
+            bands,
             ..over_rates("Latency against rate, ms", &rates, lines, SOURCE)
         }
     }
@@ -131,8 +143,11 @@ impl<'a> Curves<'a> {
         percentiles.sort_by(f64::total_cmp);
         percentiles.dedup();
         let only_rate = <[Rate; 1]>::try_from(all_rates(self.sweeps)).ok().map(|[rate]| rate);
-        let mut lines = Vec::new();
+        let (mut lines, mut bands) = (Vec::new(), Vec::new());
         for (index, &&Curve { sweep, rate, .. }) in shown.iter().enumerate() {
+            // The bands of several rates would hide each other.
+            let ends = percentiles.iter().map(|&percentile| self.ends_ms(sweep, rate, percentile)).collect();
+            bands.extend(only_rate.map(|_| Band { line: lines.len(), ends }));
             lines.push(Line {
                 name: self.sweeps[sweep].name_of(self.sweeps, &format!("{rate}/s")),
                 values: percentiles.iter().map(|&percentile| self.ms(sweep, rate, percentile)).collect(),
@@ -151,6 +166,7 @@ impl<'a> Curves<'a> {
                 .map(|&one| Place::new(percentile_place(one), &format!("{one}%")))
                 .collect(),
             lines,
+            bands,
             joins_gaps: true,
             rules: latency_rules(self.sweeps, only_rate),
             source: format!("{} of {} rates. {SOURCE}", shown.len(), self.curves.len()),

@@ -1,7 +1,7 @@
 //! The large chart that a report opens with: the one that shows why its verdict holds.
 
 use super::axis::{Scale, number};
-use super::chart::{COLOURS, Chart, GREY, Line, Pin, PinKind, Place, Rule};
+use super::chart::{Band, COLOURS, Chart, GREY, Line, Pin, PinKind, Place, Rule};
 use super::charts::{Curves, SOURCE, all_rates, cost_rules, latency_rules, percentile_place};
 use super::timelines::{MAX_PLACES, over_time};
 use crate::analysis::cost::Traffic;
@@ -98,6 +98,10 @@ fn trade_off(curves: &Curves, rate: Rate) -> Chart {
             Line { name: format!("p{percentile}"), values, colour: 0, is_dashed: false },
             Line { name: "floor".to_owned(), values: floors, colour: GREY, is_dashed: true },
         ],
+        bands: vec![Band {
+            line: 0,
+            ends: order.iter().map(|&index| curves.ends_ms(index, rate, percentile)).collect(),
+        }],
         joins_gaps: true,
         rules,
         pins: order
@@ -115,11 +119,13 @@ fn by_run(curves: &Curves, rate: Rate) -> Chart {
     let indices = Vec::from_iter(0..sweeps.len());
     let sets: Vec<_> = indices.chunk_by(|&a, &b| sweeps[a].set == sweeps[b].set).collect();
     let runs = sets.iter().map(|set| set.len()).max().unwrap_or(0);
-    let (mut lines, mut pins) = (Vec::new(), Vec::new());
+    let (mut lines, mut bands, mut pins) = (Vec::new(), Vec::new(), Vec::new());
     for (number, set) in sets.into_iter().enumerate() {
         let (name, colour) = (&sweeps[set[0]].set, number % COLOURS);
         let values = (0..runs).map(|run| curves.ms(*set.get(run)?, rate, percentile)).collect();
         let floors = (0..runs).map(|run| curves.floor_ms(*set.get(run)?, rate, percentile)).collect();
+        let ends = (0..runs).map(|run| curves.ends_ms(*set.get(run)?, rate, percentile)).collect();
+        bands.push(Band { line: lines.len(), ends });
         lines.push(Line { name: name.clone(), values, colour, is_dashed: false });
         lines.push(Line { name: format!("{name}: floor"), values: floors, colour, is_dashed: true });
         pins.extend(
@@ -134,6 +140,7 @@ fn by_run(curves: &Curves, rate: Rate) -> Chart {
         x: Scale::Count,
         places: (1..=runs).map(|run| Place::new(run as f64, &run)).collect(),
         lines,
+        bands,
         joins_gaps: true,
         rules: latency_rules(sweeps, Some(rate)),
         pins,

@@ -8,6 +8,7 @@ use crate::measure::{PercentileRow, Sample};
 use crate::model::config::ConsumerArgs;
 use crate::model::events::Event;
 use crate::model::result::FORMAT_VERSION;
+use crate::model::workload::Arrival;
 use crate::output::{Hlog, HlogRun, PartialFile, RateCsv, prepare_file};
 use crate::transport::Delivery;
 
@@ -77,6 +78,7 @@ impl<Batch: Delivery> Files<Batch> {
                     .as_secs_f64()
                     * 1e3,
                 consumers: 1,
+                has_bursts: args.bench_arrival == Some(Arrival::Burst),
             },
             report: Box::new(report),
             batch: PhantomData,

@@ -2,6 +2,7 @@
 //! ones. It stores neither messages nor single latencies, so its memory doesn't grow with the run.
 
 mod batch_stages;
+mod commits;
 mod files;
 mod outcome;
 mod pause;
@@ -46,6 +47,8 @@ pub(crate) struct Settings {
     pub(crate) pause: Option<Pause>,
     pub(crate) interval: Duration,
     pub(crate) percentiles: Percentiles,
+    /// Whether a bench wants to know how late the commits come.
+    pub(crate) reports_lateness: bool,
 }
 
 impl Settings {
@@ -66,6 +69,7 @@ impl Settings {
                 .map(|(length, after)| Pause { after: after.as_duration(), length: length.as_duration() }),
             interval: args.timeline.interval_seconds.as_duration(),
             percentiles: args.percentiles.percentiles.clone(),
+            reports_lateness: args.bench_arrival.is_some(),
         }
     }
 
@@ -199,6 +203,7 @@ async fn close<Batch: Delivery, Error: From<io::Error> + Send>(
     closed.ends.iter().for_each(|end| tally.end(end));
     tally.last_row(sink)?;
     tally.end_interval(sink)?;
+    tally.report_lateness(sink);
     Ok(tally.into_summary(ended, closed))
 }
 

@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use super::batch_stages::BatchStages;
+use super::commits::Commits;
 use super::pause::CatchUp;
 use super::recovery::Recovery;
 use super::{Settings, Sink};
@@ -53,6 +54,7 @@ pub(super) struct Tally<'a> {
     first_delivery_ns: Option<u64>,
     last_delivery_ns: u64,
     recovery: Recovery,
+    deliveries: Option<Commits>,
     /// The pause, once it has begun.
     catch_up: Option<CatchUp>,
 }
@@ -83,6 +85,7 @@ impl<'a> Tally<'a> {
             first_delivery_ns: None,
             last_delivery_ns: config.started_ns,
             recovery: Recovery::default(),
+            deliveries: config.reports_lateness.then(|| Commits::new(config.commit_interval)),
             catch_up: None,
         }
     }
@@ -146,6 +149,13 @@ impl<'a> Tally<'a> {
         }
         if let Some(stages) = &mut stages {
             stages.settle(&mut self.meter);
+        }
+        if let Some((deliveries, due_us)) = self.deliveries.as_mut().zip(self.last_due_us)
+            && !messages.is_empty()
+            && !self.catch_up.as_ref().is_some_and(CatchUp::is_behind)
+        {
+            let sealed = stream.zip(stamps).map(|(by, stamps)| (by.producer, stamps.producer.sealed_us));
+            deliveries.delivered(self.anchor, messages.len() as u64, due_us, sealed);
         }
         if let Some(catch_up) =
             self.catch_up.as_mut().filter(|catch_up| catch_up.is_behind() && !health.has_backlog())
@@ -303,7 +313,14 @@ impl<'a> Tally<'a> {
     pub(super) fn report_progress(&mut self, health: &dyn Health, sink: &mut impl Sink) -> io::Result<()> {
         self.advance(self.anchor.now_us(), sink)?;
         sink.report(Event::progress(self.received, health.unanswered()));
+        self.report_lateness(sink);
         Ok(())
+    }
+
+    pub(super) fn report_lateness(&self, sink: &mut impl Sink) {
+        if let Some(deliveries) = &self.deliveries {
+            sink.report(Event::Lateness { commits: deliveries.lateness.points() });
+        }
     }
 
     /// Ends the interval of the timeline if it is over at `now_us`.

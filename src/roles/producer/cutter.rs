@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use tokio::sync::{mpsc, watch};
+use tokio_util::sync::CancellationToken;
 
 use crate::model::workload::Keys;
 use crate::model::workload::Payload;
@@ -100,13 +101,31 @@ impl Cutter {
         if !self.batch.is_empty() && self.batches.is_closed() {
             return Err(Gone);
         }
-        // If the queue has ended, send it the batch all the same: appending the batch returns the queue's error.
-        let is_held_up = self.committing.has_changed().is_ok() && *self.committing.borrow() < self.cut;
+        let is_held_up = self.waits_for(self.cut);
         if !self.cadence.closes(now_ns, self.batch.is_empty(), is_held_up) {
             return Ok(());
         }
         let batch = self.take();
         self.batches.try_send(batch).map_err(|_| Gone)
+    }
+
+    /// Whether fewer than `batches` are far enough. A queue that has ended holds nothing up: appending returns its error.
+    fn waits_for(&self, batches: u64) -> bool {
+        self.committing.has_changed().is_ok() && *self.committing.borrow() < batches
+    }
+
+    /// Closes the last batch, and sends it in its turn like the others. Otherwise it would take bandwidth from the one
+    /// before it, and a short run would show no steady trend.
+    pub(super) fn cut_last(&mut self, stop: &CancellationToken) {
+        const RETRY_NS: u64 = 1_000_000;
+        if self.batch.is_empty() {
+            return;
+        }
+        let (earlier, batch) = (self.cut, self.take());
+        while self.waits_for(earlier) && !stop.is_cancelled() && !self.batches.is_closed() {
+            s3mq_clock::sleep_until_ns(s3mq_clock::monotonic_ns() + RETRY_NS);
+        }
+        let _ = self.batches.blocking_send(batch);
     }
 
     /// Closes the batch and sends it to the queue, waiting for room.

@@ -23,6 +23,7 @@ pub fn hand_over(rate: Rate, messages: u64) -> Option<Batch> {
     let anchor = Anchor::now();
     let long = Duration::from_secs(3_600);
     Pacer {
+        end: Default::default(),
         max_batch_bytes: super::MAX_BATCH_BYTES,
         schedule: Schedule::Paced { rate, messages, arrival: Arrival::Uniform, seed: 0, share: Share::WHOLE },
         start_ns: s3mq_clock::monotonic_ns() - rate.due_us(messages) as u64 * 1_000,

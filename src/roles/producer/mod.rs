@@ -10,6 +10,7 @@ mod pacer;
 mod timeline;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::sync::mpsc::{self, UnboundedSender};
@@ -36,6 +37,7 @@ use timeline::Timeline;
 pub(crate) struct Settings {
     pub(crate) anchor: Anchor,
     pub(crate) schedule: Schedule,
+    pub(crate) end: EarlyEnd,
     pub(crate) grace: Duration,
     pub(crate) commit_interval: Duration,
     pub(crate) commits_together: bool,
@@ -47,12 +49,34 @@ pub(crate) struct Settings {
     pub(crate) interval: Duration,
 }
 
+/// Ends a paced schedule early, and as if it had been that short from the start.
+#[derive(Clone, Debug)]
+pub(crate) struct EarlyEnd(Arc<AtomicU64>);
+
+impl Default for EarlyEnd {
+    fn default() -> Self {
+        Self(Arc::new(u64::MAX.into()))
+    }
+}
+
+impl EarlyEnd {
+    /// Ends it after so many `messages` of all producers together, or at once if it is past them.
+    pub(crate) fn after(&self, messages: u64) {
+        self.0.store(messages, Ordering::Relaxed);
+    }
+
+    fn messages(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
 impl Settings {
     /// Reads the payload file.
     pub(crate) fn of(args: &ProducerArgs, anchor: Anchor) -> Result<Self, Failure> {
         Ok(Self {
             anchor,
             schedule: args.schedule()?,
+            end: EarlyEnd::default(),
             commits_together: args.group_commit.is_on(),
             grace: args.grace_seconds.as_duration(),
             commit_interval: args.commit.interval(),
@@ -75,6 +99,7 @@ impl Settings {
     ) -> Pacer {
         Pacer {
             schedule: self.schedule,
+            end: self.end.clone(),
             start_ns,
             grace_ns: self.grace.as_nanos() as u64,
             interval_ns: self.commit_interval.as_nanos() as u64,
@@ -157,16 +182,18 @@ pub(crate) async fn produce<S: Sender>(
         sender.finish().await?;
     commits.take(acknowledged);
     let requests = traffic.running_requests;
-    let planned = match (config.schedule.messages(), config.schedule) {
+    let schedule = config.schedule.at_most(config.end.messages());
+    let planned = match (schedule.messages(), schedule) {
+        _ if paced.is_through => paced.handed_over,
         (Some(messages), _) => messages,
-        (None, Schedule::Paced { messages, share, .. }) if !paced.is_through => {
+        (None, Schedule::Paced { messages, share, .. }) => {
             // Counting may take seconds. By now, everything that was handed over is committed.
             joined(spawn_blocking(move || share.count_messages_of(messages))).await
         }
         (None, _) => paced.handed_over,
     };
     // The schedule of n messages is n / rate long, though the last is due a little earlier.
-    let scheduled_seconds = match config.schedule {
+    let scheduled_seconds = match schedule {
         Schedule::Paced { rate, messages, .. } if paced.handed_over == planned => {
             messages as f64 / rate.per_second()
         }

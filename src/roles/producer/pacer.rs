@@ -7,13 +7,14 @@
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
+use super::EarlyEnd;
 use super::cutter::{Content, Cutter};
 use super::timeline::Timeline;
 use crate::measure::{Latencies, Run};
-use crate::model::workload::Arrivals;
 use crate::model::workload::Keys;
 use crate::model::workload::Schedule;
 use crate::model::workload::Share;
+use crate::model::workload::{Arrival, Arrivals};
 use crate::transport::{Batch, Cadence};
 use s3mq_clock::Anchor;
 
@@ -28,6 +29,7 @@ const FLOOD_CHUNK: u64 = 1_000;
 
 pub(super) struct Pacer {
     pub schedule: Schedule,
+    pub end: EarlyEnd,
     /// The start of the schedule on the monotonic clock, for which the pacer waits.
     pub start_ns: u64,
     pub interval_ns: u64,
@@ -97,11 +99,11 @@ impl Pacer {
         let takes_turns = !self.commits_together
             && ahead_ns > 0
             && matches!(self.schedule, Schedule::Paced { share, .. } if share != Share::WHOLE);
+        let has_bursts = matches!(self.schedule, Schedule::Paced { arrival: Arrival::Burst, .. });
         wait_until(self.start_ns, &stop);
         let paced = match self.schedule {
             Schedule::Paced { rate, messages, arrival, seed, share } => {
-                let until_ns = self.start_ns + rate.due_us(messages) as u64 * 1_000 + self.grace_ns;
-                self.paced(&mut cutter, until_ns, Arrivals::new(rate, messages, arrival, seed, share))
+                self.paced(&mut cutter, Arrivals::new(rate, messages, arrival, seed, share))
             }
             Schedule::Flood { messages } => self.flood(&mut cutter, messages, u64::MAX),
             Schedule::FloodFor(seconds) => {
@@ -110,21 +112,29 @@ impl Pacer {
             }
         };
         // The last messages don't wait for the end of their commit interval, unless they would take another producer's turn:
-        // a consumer that polls once a turn would find that producer's commit late.
-        if takes_turns && paced.is_through && paced.elapsed_ns > interval_ns && !cutter.batch.is_empty() {
+        // a consumer that polls once a turn would find that producer's commit late. The last burst waits like the others.
+        if (takes_turns || has_bursts)
+            && paced.is_through
+            && paced.elapsed_ns > interval_ns
+            && !cutter.batch.is_empty()
+        {
+            if has_bursts {
+                cutter.cadence.start_interval(s3mq_clock::monotonic_ns());
+            }
             wait_until(cutter.cadence.boundary_ns(), &stop);
         }
-        let _ = cutter.cut();
+        cutter.cut_last(&stop);
         Paced { held_up_ns: cutter.held_up_ns, ..paced }
     }
 
-    fn paced(mut self, cutter: &mut Cutter, until_ns: u64, mut arrivals: Arrivals) -> Paced {
+    fn paced(mut self, cutter: &mut Cutter, mut arrivals: Arrivals) -> Paced {
         let start_us = self.anchor.at_us(self.start_ns);
         let mut delay = Run::default();
         let mut last_ns = self.start_ns;
         while !arrivals.is_over() && !self.stop.is_cancelled() {
             let now_ns = s3mq_clock::monotonic_ns();
-            if now_ns > until_ns {
+            let length_ns = arrivals.end_after(self.end.messages()) as u64 * 1_000;
+            if now_ns > self.start_ns + length_ns + self.grace_ns {
                 break;
             }
             let elapsed_us = ((now_ns - self.start_ns) / 1_000) as i64;
@@ -213,7 +223,6 @@ fn wait_until(until_ns: u64, stop: &CancellationToken) {
 mod tests {
     use super::*;
     use crate::model::units::Rate;
-    use crate::model::workload::Arrival;
     use crate::model::workload::MAX_BATCH_BYTES;
     use crate::model::workload::{Padding, Payload, STAMP_BYTES};
 
@@ -234,6 +243,7 @@ mod tests {
         let pacer = Pacer {
             timeline,
             schedule,
+            end: EarlyEnd::default(),
             start_ns,
             interval_ns: interval_ms * 1_000_000,
             commits_together: false,

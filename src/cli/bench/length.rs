@@ -1,0 +1,68 @@
+//! `--duration auto`. The option's type was released and holds a time, so the word is read beside it.
+
+use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
+
+use super::setup::{Setup, SetupArgs};
+use crate::exit::Failure;
+use crate::model::config::MAX_UNTIL_DECIDED;
+use crate::model::units::Seconds;
+
+/// Whether rates run until they are decided. A command has it before its [`SetupArgs`], which take the value away.
+#[derive(Debug)]
+pub(in crate::cli) struct Length {
+    pub(in crate::cli) is_auto: bool,
+}
+
+fn is_auto(text: &str) -> bool {
+    text.trim().eq_ignore_ascii_case("auto")
+}
+
+fn parse(text: &str) -> Result<Seconds, String> {
+    if is_auto(text) { Ok(MAX_UNTIL_DECIDED) } else { text.parse() }
+}
+
+impl Length {
+    /// Has `--seconds-to-stream` take `auto`.
+    pub(in crate::cli) fn option(option: Arg) -> Arg {
+        let help =
+            "How long each rate streams, or `auto`: until its objective is decided, ten minutes at most";
+        option.value_parser(parse).help(help)
+    }
+
+    /// Validates the options, and reads the files that they name.
+    pub(in crate::cli) fn read(&self, mut args: SetupArgs) -> Result<Setup, Failure> {
+        if self.is_auto {
+            if args.run.consumer_pause.is_some() {
+                return Err(Failure::usage(
+                    "--consumer-pause comes in the middle of a rate, which --duration auto doesn't know; give a time",
+                ));
+            }
+            args.run.last_at_most(MAX_UNTIL_DECIDED);
+        }
+        let mut setup = args.read()?;
+        setup.info.until_decided = self.is_auto;
+        Ok(setup)
+    }
+}
+
+/// It has no option of its own.
+impl Args for Length {
+    fn augment_args(command: Command) -> Command {
+        command
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        command
+    }
+}
+
+impl FromArgMatches for Length {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let mut given = matches.get_raw("seconds_to_stream").into_iter().flatten();
+        Ok(Self { is_auto: given.any(|text| is_auto(&text.to_string_lossy())) })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        Self::from_arg_matches(matches).map(|length| *self = length)
+    }
+}

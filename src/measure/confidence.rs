@@ -1,0 +1,212 @@
+//! Confidence intervals of percentiles, by sectioning (S. Asmussen, P. W. Glynn: Stochastic Simulation, 2007, III.5a).
+//!
+//! The messages of a commit share their fate, and a slow commit delays the next ones. So the run is cut into a few long
+//! sections, which are nearly independent, and the scatter of their percentiles around that of the whole run gives a
+//! Student's t interval. It is taken of logarithms, since latencies scatter by factors.
+//!
+//! A run that happened to meet no long stall has sections that agree on too low a tail. Two guards keep the upper end from
+//! trusting them: it is unknown with too few commits, and never closer than the shape of the tail allows.
+
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use statrs::distribution::{ContinuousCDF, Normal, StudentsT};
+
+use super::latency::Latencies;
+use super::percentiles::MIN_MESSAGES_BEYOND;
+
+/// The confidence of the intervals that results have.
+pub(crate) const CONFIDENCE: f64 = 0.95;
+/// With more, a single stall would put the lower end above the true value.
+const SECTIONS: usize = 8;
+/// Sections are made of stretches, of which neighbours are merged when there are this many.
+const MAX_STRETCHES: usize = 32;
+/// How many commits must be expected beyond a percentile for it to have an upper end: p99 takes 250.
+const MIN_COMMITS_BEYOND: f64 = 2.5;
+/// Commits that follow each other more closely count as one, and so do Kafka's messages of this time.
+const MIN_SPACING: Duration = Duration::from_millis(100);
+/// The shape of the tail is taken from the percentile with this many times as many messages beyond it: p80 for p99.
+const BODY: f64 = 20.0;
+/// The precision of the histograms.
+const RESOLUTION: f64 = 0.001;
+
+/// Where the true value of a percentile lies, which an endless run would measure.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct Bounds {
+    /// The percentile.
+    pub(crate) percentile: f64,
+    /// The lower end, in microseconds; 0 if too little was measured.
+    pub(crate) low_us: u64,
+    /// The upper end, in microseconds; `None` if there were too few commits or messages.
+    pub(crate) high_us: Option<u64>,
+    /// About how long a run has to measure for an upper end, in seconds.
+    pub(crate) needs_seconds: f64,
+}
+
+/// The latencies of a run in the order of their delivery, in bounded memory.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Sections {
+    /// The time between two commits.
+    spacing: Duration,
+    stretches: Vec<Latencies>,
+    /// How often neighbours were merged.
+    merges: u32,
+    /// How many intervals of the timeline had latencies.
+    intervals: u64,
+    /// The start of the first of them and of the last, and their length.
+    first: Duration,
+    last: Duration,
+    length: Duration,
+}
+
+impl Sections {
+    /// For a run with this commit interval. Bursts come once a second.
+    pub(crate) fn new(commit_interval: Duration, has_bursts: bool) -> Self {
+        let least = if has_bursts { Duration::from_secs(1) } else { MIN_SPACING };
+        Self { spacing: commit_interval.max(least), ..Self::default() }
+    }
+
+    /// Where the latencies go of the next interval of the timeline that has any. A commit is delivered at once, so an
+    /// interval has whole commits.
+    pub(crate) fn interval(&mut self, start: Duration, length: Duration) -> &mut Latencies {
+        if self.intervals == 0 {
+            self.first = start;
+        }
+        if self.intervals >> self.merges == MAX_STRETCHES as u64 {
+            self.stretches = self.stretches.chunks(2).map(sum).collect();
+            self.merges += 1;
+        }
+        let index = (self.intervals >> self.merges) as usize;
+        self.stretches.resize_with(index + 1, Latencies::default);
+        (self.intervals, self.last, self.length) = (self.intervals + 1, start, length);
+        &mut self.stretches[index]
+    }
+
+    /// The interval of each of `percentiles`; none if nothing was measured.
+    pub(crate) fn bounds(&self, percentiles: impl IntoIterator<Item = f64>, confidence: f64) -> Vec<Bounds> {
+        let count = self.stretches.len().min(SECTIONS);
+        let edge = |section: usize| section * self.stretches.len() / count;
+        let sections: Vec<_> = (0..count).map(|one| sum(&self.stretches[edge(one)..edge(one + 1)])).collect();
+        let whole = sum(&sections);
+        let measurable =
+            percentiles.into_iter().filter(|&percentile| whole.count() > 0 && percentile < 100.0);
+        measurable.map(|percentile| self.bounds_of(percentile, &sections, &whole, confidence)).collect()
+    }
+
+    fn bounds_of(
+        &self,
+        percentile: f64,
+        sections: &[Latencies],
+        whole: &Latencies,
+        confidence: f64,
+    ) -> Bounds {
+        let (share, level) = (percentile / 100.0, 0.5 + confidence / 2.0);
+        let (beyond, spacing) = (1.0 - share, self.spacing.as_secs_f64());
+        let (messages, commits) = (whole.count() as f64, self.commits().min(whole.count() as f64));
+        let seconds = (self.last - self.first).max(self.length).as_secs_f64();
+        let needs_seconds = (MIN_COMMITS_BEYOND / beyond * spacing)
+            .max(MIN_MESSAGES_BEYOND / beyond * seconds / messages)
+            .max(2.0 * self.length.as_secs_f64());
+        // The tolerance is for rounding errors.
+        let has = |count: f64, least: f64| count * beyond > least - 1e-6;
+        let count = sections.len() as f64;
+        let Some(t) =
+            StudentsT::new(0.0, 1.0, count - 1.0).ok().filter(|_| has(messages, MIN_MESSAGES_BEYOND))
+        else {
+            return Bounds { percentile, low_us: 0, high_us: None, needs_seconds };
+        };
+        let center = ln_us(whole, share);
+        let squares: f64 = sections.iter().map(|section| (ln_us(section, share) - center).powi(2)).sum();
+        let reach = (t.inverse_cdf(level) * (squares / (count - 1.0) / count).sqrt()).max(RESOLUTION);
+        let reach_up =
+            reach.max(Normal::standard().inverse_cdf(level) * self.error_of_tail(whole, beyond, commits));
+        Bounds {
+            percentile,
+            low_us: (center - reach).exp().floor() as u64,
+            high_us: has(commits, MIN_COMMITS_BEYOND).then(|| (center + reach_up).exp().ceil() as u64),
+            needs_seconds,
+        }
+    }
+
+    /// About how many commits were measured. The first and the last interval make one together.
+    fn commits(&self) -> f64 {
+        let by_time = ((self.last - self.first).div_duration_f64(self.spacing)).round();
+        let by_intervals = (self.intervals - 1) as f64 * self.length.div_duration_f64(self.spacing).max(1.0);
+        1.0 + by_time.min(by_intervals)
+    }
+
+    /// The standard error of the logarithm of a percentile above the median, if the tail goes on as the power law that
+    /// leads up to it: the law's index, over the root of the number of independent commits `beyond` the percentile. Commits
+    /// that are under way together count as one.
+    fn error_of_tail(&self, whole: &Latencies, beyond: f64, commits: f64) -> f64 {
+        let beyond_body = (BODY * beyond).min(0.5);
+        if beyond_body <= beyond {
+            return 0.0;
+        }
+        let body = ln_us(whole, 1.0 - beyond_body);
+        let index = (ln_us(whole, 1.0 - beyond) - body) / (beyond_body / beyond).ln();
+        let slow_seconds = ln_us(whole, 1.0 - beyond_body / 2.0).exp() / 1e6;
+        let together = (slow_seconds / self.spacing.as_secs_f64()).max(1.0);
+        index / (commits / together * beyond).sqrt()
+    }
+}
+
+fn sum(parts: &[Latencies]) -> Latencies {
+    let mut sum = Latencies::default();
+    parts.iter().for_each(|part| sum.merge(part));
+    sum
+}
+
+/// The logarithm of a quantile. It uses the histogram alone, so that an interval log gives the same.
+fn ln_us(latencies: &Latencies, share: f64) -> f64 {
+    (latencies.histogram().value_at_quantile(share).max(1) as f64).ln()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    /// A run with 1,000 messages in each second, all of which have the latency that `us` gives for that second.
+    fn run(commit_ms: u64, has_bursts: bool, seconds: u32, us: impl Fn(u32) -> i64) -> Sections {
+        let mut sections = Sections::new(Duration::from_millis(commit_ms), has_bursts);
+        (0..seconds).for_each(|second| sections.interval(SECOND * second, SECOND).record(us(second), 1_000));
+        sections
+    }
+
+    #[test]
+    fn the_interval_is_that_of_the_formula() {
+        // The median is 1,300 us. The logarithms scatter around it with a standard error of 0.06604, and t is 2.3646.
+        let sections = run(100, false, 8, |second| 1_000 + 100 * i64::from(second));
+        let bounds = sections.bounds([50.0], CONFIDENCE)[0];
+        assert_eq!((bounds.low_us, bounds.high_us), (1_112, Some(1_520)));
+    }
+
+    #[test]
+    fn an_upper_end_takes_commits_however_many_messages_there_are() {
+        for (commit_ms, has_bursts, enough_seconds) in
+            [(100, false, 25), (1, false, 25), (1_000, false, 250), (100, true, 250)]
+        {
+            let p99 = |seconds| run(commit_ms, has_bursts, seconds, |_| 1_500).bounds([99.0], CONFIDENCE)[0];
+            let (short, long) = (p99(enough_seconds - 1), p99(enough_seconds + 1));
+            assert_eq!((short.low_us, short.high_us, long.high_us), (1_498, None, Some(1_502)));
+            assert_eq!(short.needs_seconds.round(), f64::from(enough_seconds));
+        }
+    }
+
+    #[test]
+    fn one_interval_bounds_nothing() {
+        let bounds = run(100, false, 1, |_| 1_500).bounds([50.0, 100.0], CONFIDENCE);
+        assert_eq!(bounds, [Bounds { percentile: 50.0, low_us: 0, high_us: None, needs_seconds: 2.0 }]);
+        assert_eq!(run(100, false, 0, |_| 0).bounds([50.0], CONFIDENCE), []);
+    }
+
+    #[test]
+    fn a_run_of_hours_keeps_all_latencies_in_few_histograms() {
+        let sections = run(100, false, 20_000, |_| 900);
+        assert!((MAX_STRETCHES / 2..=MAX_STRETCHES).contains(&sections.stretches.len()));
+        assert_eq!(sum(&sections.stretches).count(), 20_000_000);
+    }
+}

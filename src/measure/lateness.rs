@@ -1,0 +1,244 @@
+//! Whether commits come later and later: the trend that decides a rate's verdict.
+//!
+//! A commit is as late as its newest message, counted from when the schedule had it ready to be sent. A store that carries
+//! the rate keeps that level. One that carries a share `s` of it adds `1 / s - 1` seconds to it every second.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use statrs::distribution::{ContinuousCDF, StudentsT};
+
+/// Neighbours are averaged beyond this many points.
+const MAX_POINTS: usize = 16;
+const MIN_POINTS: usize = 4;
+/// Points of the warm-up are left out as long as this many remain.
+const ENOUGH_POINTS: usize = 6;
+/// A slow commit delays the next ones, so a point covers this many times the least lateness, if the run allows.
+const INDEPENDENT: f64 = 4.0;
+/// How often chance may put the true slope beyond one end of its interval.
+const ERROR_RATE: f64 = 0.002;
+/// The same for a store that is never idle and late by more than this many seconds throughout, as a healthy one rarely is.
+const ERROR_RATE_IF_SLOW: f64 = 0.025;
+const SLOW_SECONDS: f64 = 0.5;
+/// The lateness grows if its slope is surely above the first, and is level if that is surely below the second.
+const GROWING: f64 = 0.01;
+const LEVEL: f64 = 0.05;
+/// Growth by less than this many seconds, or this share of a commit interval, may be the scheduler's or that of polling.
+const JITTER_SECONDS: f64 = 0.02;
+const JITTER_INTERVALS: f64 = 0.125;
+
+/// A commit, or the mean of several. Times are seconds since the clock anchor.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Commit {
+    /// Its messages, which are its weight.
+    pub(crate) messages: f64,
+    /// When the schedule had it ready.
+    pub(crate) ready: f64,
+    pub(crate) delivered: f64,
+    /// How many messages the consumer had with it.
+    pub(crate) received: f64,
+}
+
+impl Commit {
+    fn lateness(&self) -> f64 {
+        self.delivered - self.ready
+    }
+
+    fn merge(&mut self, other: Self) {
+        self.messages += other.messages;
+        let share = other.messages / self.messages;
+        self.ready += share * (other.ready - self.ready);
+        self.delivered += share * (other.delivered - self.delivered);
+        self.received += share * (other.received - self.received);
+    }
+}
+
+/// What the commits of a run show.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Trend {
+    /// They come later by `slope` seconds a second, give or take `margin`.
+    Growing {
+        slope: f64,
+        margin: f64,
+    },
+    Level,
+    /// The run is too short to tell.
+    Unknown,
+}
+
+/// The commits that a consumer got, in bounded memory.
+#[derive(Clone, Debug)]
+pub(crate) struct Lateness {
+    interval_seconds: f64,
+    has_random_arrivals: bool,
+    /// When the first commit was ready, and how many seconds a point covers.
+    origin: Option<f64>,
+    width: f64,
+    points: BTreeMap<i64, Commit>,
+}
+
+impl Lateness {
+    pub(crate) fn new(commit_interval: Duration, has_random_arrivals: bool) -> Self {
+        let interval_seconds = commit_interval.as_secs_f64();
+        let width = jitter_seconds(interval_seconds);
+        Self { interval_seconds, has_random_arrivals, origin: None, width, points: BTreeMap::new() }
+    }
+
+    pub(crate) fn add(&mut self, commit: Commit) {
+        self.place(commit);
+        while self.points.len() > MAX_POINTS {
+            *self = self.coarser();
+        }
+    }
+
+    fn place(&mut self, commit: Commit) {
+        let place = (commit.ready - *self.origin.get_or_insert(commit.ready)) / self.width;
+        // The shift keeps commits that are on time off the edges.
+        self.points
+            .entry((place + 0.25).floor() as i64)
+            .and_modify(|point| point.merge(commit))
+            .or_insert(commit);
+    }
+
+    fn coarser(&self) -> Self {
+        let mut coarser = Self { width: 2.0 * self.width, points: BTreeMap::new(), ..*self };
+        self.points.values().for_each(|&point| coarser.place(point));
+        coarser
+    }
+
+    pub(crate) fn points(&self) -> Vec<Commit> {
+        self.points.values().copied().collect()
+    }
+
+    /// The trend of the worst of `all`, after a warm-up that ends at `warm`.
+    pub(crate) fn trend(all: &[Self], warm: f64) -> Trend {
+        let trends = all.iter().filter(|one| !one.points.is_empty());
+        let trends = trends.map(|one| one.own_trend(warm, all.len()));
+        let worse = |a, b| match (a, b) {
+            (Trend::Level, _) | (Trend::Unknown, Trend::Growing { .. }) => b,
+            _ => a,
+        };
+        trends.reduce(worse).unwrap_or(Trend::Unknown)
+    }
+
+    /// Its trend as one of `tested`, which share the error rate.
+    fn own_trend(&self, warm: f64, tested: usize) -> Trend {
+        let points = self.independent_points(warm);
+        let t =
+            StudentsT::new(0.0, 1.0, points.len() as f64 - 2.0).ok().filter(|_| points.len() >= MIN_POINTS);
+        let (Some(t), [first, .., last]) = (t, &points[..]) else { return Trend::Unknown };
+        let Fit { slope, mut residue, spread } = Fit::of(&points, |point| (point.ready, point.lateness()));
+        let is_always_above = |seconds: f64| points.iter().all(|point| point.lateness() > seconds);
+        let is_slow = is_always_above(self.interval_seconds.max(SLOW_SECONDS));
+        let error_rate = if is_slow { ERROR_RATE_IF_SLOW } else { ERROR_RATE } / tested as f64;
+        // A store that is never idle delivers at its own pace, so what the arrivals drew is no noise of the store.
+        if self.has_random_arrivals && is_always_above(self.interval_seconds) {
+            residue = residue.min(Fit::of(&points, |point| (point.received, point.delivered)).residue);
+        }
+        let margin = t.inverse_cdf(1.0 - error_rate) * (residue / (points.len() - 2) as f64 / spread).sqrt();
+        if slope - margin > GROWING
+            && slope * (last.ready - first.ready) > jitter_seconds(self.interval_seconds)
+        {
+            Trend::Growing { slope, margin }
+        } else if slope + margin < LEVEL {
+            Trend::Level
+        } else {
+            Trend::Unknown
+        }
+    }
+
+    fn independent_points(&self, warm: f64) -> Vec<Commit> {
+        let mut kept = self.clone();
+        while kept.points.len() > ENOUGH_POINTS
+            && let Some(first) = kept.points.first_entry().filter(|first| first.get().ready <= warm)
+        {
+            first.remove();
+        }
+        let least = kept.points.values().map(Commit::lateness).fold(f64::INFINITY, f64::min);
+        while kept.width < INDEPENDENT * least
+            && let Some(coarser) = Some(kept.coarser()).filter(|coarser| coarser.points.len() >= MIN_POINTS)
+        {
+            kept = coarser;
+        }
+        kept.points()
+    }
+}
+
+fn jitter_seconds(interval_seconds: f64) -> f64 {
+    JITTER_SECONDS.max(JITTER_INTERVALS * interval_seconds)
+}
+
+/// A line by weighted least squares.
+struct Fit {
+    slope: f64,
+    /// The sums of the squares of the residuals, and of x around its mean.
+    residue: f64,
+    spread: f64,
+}
+
+impl Fit {
+    fn of(points: &[Commit], xy: impl Fn(&Commit) -> (f64, f64)) -> Self {
+        let sum = |term: &dyn Fn(f64, f64) -> f64| -> f64 {
+            points.iter().map(|point| point.messages * term(xy(point).0, xy(point).1)).sum()
+        };
+        let weight = sum(&|_, _| 1.0);
+        let (mean_x, mean_y) = (sum(&|x, _| x) / weight, sum(&|_, y| y) / weight);
+        let spread = sum(&|x, _| (x - mean_x).powi(2));
+        let slope = sum(&|x, y| (x - mean_x) * (y - mean_y)) / spread;
+        Self { slope, residue: sum(&|x, y| (y - mean_y - slope * (x - mean_x)).powi(2)), spread }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A commit a second, each late by what `late` gives for its second.
+    fn run(commits: u32, late: impl Fn(f64) -> f64) -> Lateness {
+        let mut lateness = Lateness::new(Duration::from_secs(1), false);
+        for ready in (1..=commits).map(f64::from) {
+            lateness.add(Commit {
+                messages: 100.0,
+                ready,
+                delivered: ready + late(ready),
+                received: 100.0 * ready,
+            });
+        }
+        lateness
+    }
+
+    #[test]
+    fn four_commits_tell_and_three_do_not() {
+        let growing = |second| 1.0 + 0.2 * second;
+        assert_eq!(Lateness::trend(&[run(3, growing)], 1.0), Trend::Unknown);
+        let trend = Lateness::trend(&[run(4, growing)], 1.0);
+        assert!(matches!(trend, Trend::Growing { slope, .. } if (slope - 0.2).abs() < 1e-9), "{trend:?}");
+        assert_eq!(Lateness::trend(&[run(4, |_| 3.0)], 1.0), Trend::Level);
+    }
+
+    #[test]
+    fn a_stall_that_is_worked_off_is_no_growth() {
+        let stalled =
+            |commits| run(commits, |second| if (12.0..18.0).contains(&second) { 18.1 - second } else { 0.1 });
+        assert_eq!(Lateness::trend(&[stalled(20)], 2.0), Trend::Unknown);
+        assert_eq!(Lateness::trend(&[stalled(200)], 2.0), Trend::Level);
+    }
+
+    #[test]
+    fn the_warm_up_of_a_long_run_is_left_out() {
+        let filling = [run(12, |second| 0.2 * second.min(4.0))];
+        assert_ne!(Lateness::trend(&filling, 0.0), Trend::Level);
+        assert_eq!(Lateness::trend(&filling, 3.0), Trend::Level);
+    }
+
+    #[test]
+    fn the_worst_consumer_counts_and_one_without_messages_does_not() {
+        let [idle, level, short] = [0, 60, 2].map(|commits| run(commits, |_| 0.1));
+        assert_eq!(Lateness::trend(&[idle, level.clone()], 0.0), Trend::Level);
+        assert_eq!(Lateness::trend(&[short.clone(), level.clone()], 0.0), Trend::Unknown);
+        let behind = run(50_000, |second| 0.02 * second);
+        assert!(behind.points.len() <= MAX_POINTS);
+        assert!(matches!(Lateness::trend(&[short, behind, level], 0.0), Trend::Growing { .. }));
+    }
+}
