@@ -23,6 +23,7 @@ from benchmarks import (
     beside_kafka,
     calibration,
     catch_up,
+    confidence,
     fleet,
     floor,
     java_client,
@@ -93,6 +94,7 @@ PARTS = {
     ),
     "layers": Part(small.layers, {}, {"seconds": 1}),
     "calibration": Part(calibration.measure, {MEASUREMENTS: calibration.render}, {"seconds": 4, "repeats": 2}),
+    "confidence": Part(confidence.measure, {"docs/confidence.md": confidence.render}),
     "targets": Part(
         targets.measure,
         {MEASUREMENTS: targets.render},

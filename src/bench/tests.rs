@@ -3,6 +3,7 @@
 mod calibration;
 mod clock;
 mod commits;
+mod confidence;
 mod pauses;
 mod plans;
 mod stalls;
