@@ -92,7 +92,7 @@ impl Evidence<'_> {
             Trend::Growing { slope, margin } => {
                 let [ms, margin_ms, percent] = [1e3 * slope, 1e3 * margin, 100.0 / (1.0 + slope)];
                 let growth = format!(
-                    "the backlog grows: the latency rises by {ms:.0} ± {margin_ms:.0} ms a second, so {percent:.0} % of the rate are carried"
+                    "the backlog grows: the latency rises by {ms:.0} ± {margin_ms:.0} ms a second, so {percent:.0} % of the rate is carried"
                 );
                 vec![self.shortfall(), Some(growth)]
             }

@@ -25,8 +25,13 @@ const SLOW_SECONDS: f64 = 0.5;
 const GROWING: f64 = 0.01;
 const LEVEL: f64 = 0.05;
 /// Growth by less than this many seconds, or this share of a commit interval, may be the scheduler's or that of polling.
-const JITTER_SECONDS: f64 = 0.02;
+const JITTER_SECONDS: f64 = 0.05;
 const JITTER_INTERVALS: f64 = 0.125;
+
+/// In a run shorter than this, only a store that is never idle can be behind.
+const BRIEF_SECONDS: f64 = 2.5;
+/// A line hardly feels a collapse at its end, so a last point that is this much later than the mean leaves the trend open.
+const LATE_END_SECONDS: f64 = 1.0;
 
 /// A commit, or the mean of several. Times are seconds since the clock anchor.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -137,11 +142,13 @@ impl Lateness {
             residue = residue.min(Fit::of(&points, |point| (point.received, point.delivered)).residue);
         }
         let margin = t.inverse_cdf(1.0 - error_rate) * (residue / (points.len() - 2) as f64 / spread).sqrt();
-        if slope - margin > GROWING
-            && slope * (last.ready - first.ready) > jitter_seconds(self.interval_seconds)
-        {
+        let seconds = last.ready - first.ready;
+        let is_plausible = slope * seconds > jitter_seconds(self.interval_seconds)
+            && (seconds >= BRIEF_SECONDS || is_always_above(self.interval_seconds));
+        let mean = points.iter().map(Commit::lateness).sum::<f64>() / points.len() as f64;
+        if slope - margin > GROWING && is_plausible {
             Trend::Growing { slope, margin }
-        } else if slope + margin < LEVEL {
+        } else if slope + margin < LEVEL && last.lateness() < mean + LATE_END_SECONDS {
             Trend::Level
         } else {
             Trend::Unknown
@@ -223,6 +230,14 @@ mod tests {
             |commits| run(commits, |second| if (12.0..18.0).contains(&second) { 18.1 - second } else { 0.1 });
         assert_eq!(Lateness::trend(&[stalled(20)], 2.0), Trend::Unknown);
         assert_eq!(Lateness::trend(&[stalled(200)], 2.0), Trend::Level);
+    }
+
+    #[test]
+    fn a_collapse_at_the_end_of_a_long_run_is_not_level() {
+        assert_eq!(
+            Lateness::trend(&[run(600, |second| 0.1 + (second - 570.0).max(0.0))], 30.0),
+            Trend::Unknown
+        );
     }
 
     #[test]

@@ -236,7 +236,13 @@ fn run_until_decided(mut run: Run, limit: &Assertion) -> (Option<bool>, u64) {
             break;
         }
     }
-    (limit.is_surely_met(&[run.finish().1], 0.0), run.second)
+    let is_met = limit.is_surely_met(&[run.finish().1], 0.0);
+    let said = match Lateness::trend(&[run.lateness], WARMUP_SECONDS) {
+        Trend::Growing { .. } => Some(false),
+        Trend::Unknown => is_met.filter(|is_met| !is_met),
+        Trend::Level => is_met,
+    };
+    (said, run.pipeline.delivered as u64)
 }
 
 #[test]
@@ -285,7 +291,17 @@ fn a_healthy_store_shows_no_growth() {
     let (stores, seeds) =
         if file().is_some() { (&[LIGHT, MEDIUM, HEAVY][..], 5 * SEEDS) } else { (&[HEAVY][..], SEEDS) };
     for (&store, arrival) in stores.iter().flat_map(|store| ARRIVALS.map(|arrival| (store, arrival))) {
-        let runs = [(0.1, 2.0), (0.1, 5.0), (0.1, 20.0), (0.5, 2.0), (0.5, 5.0), (0.5, 20.0), (0.5, 60.0)];
+        let runs = [
+            (0.1, 2.0),
+            (0.1, 5.0),
+            (0.1, 20.0),
+            (0.5, 2.0),
+            (0.5, 5.0),
+            (0.5, 20.0),
+            (0.5, 60.0),
+            (1.0, 5.0),
+            (1.0, 20.0),
+        ];
         let wrong = runs.map(|(interval, seconds)| percent_growing(store, interval, arrival, seconds, seeds));
         let (mean, worst) =
             (wrong.iter().sum::<f64>() / runs.len() as f64, wrong.into_iter().fold(0.0, f64::max));
