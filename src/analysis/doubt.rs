@@ -50,11 +50,12 @@ pub(crate) fn interval_in_words(bounds: &Bounds) -> String {
 }
 
 /// Whether the difference between two runs in a percentile may be chance: their intervals overlap. Without an upper end,
-/// the measured value stands in, or a short run would differ from no slower one.
+/// the lower one is mirrored at the measured value, or a short run would differ from no slower one.
 pub(super) fn differ_by_noise(a: &StepReport, b: &StepReport, percentile: f64) -> bool {
     let ends = |step: &StepReport| {
         let (bounds, seconds) = (step.bounds(percentile)?, Figure::Percentile(percentile).of(step).ok()?);
-        (bounds.low_us > 0).then(|| (bounds.low_us, bounds.high_us.unwrap_or((seconds * 1e6) as u64)))
+        let mirrored_us = || ((seconds * 1e6).powi(2) / bounds.low_us as f64) as u64;
+        (bounds.low_us > 0).then(|| (bounds.low_us, bounds.high_us.unwrap_or_else(mirrored_us)))
     };
     ends(a).zip(ends(b)).is_some_and(|(a, b)| a.0 <= b.1 && b.0 <= a.1)
 }
@@ -99,6 +100,7 @@ mod tests {
         let (bounded, open) = (with_p99(200, 250, Some(300)), with_p99(200, 250, None));
         let slower = with_p99(290, 330, None);
         assert!(differ_by_noise(&bounded, &slower, 99.0) && differ_by_noise(&slower, &bounded, 99.0));
-        assert!(!differ_by_noise(&open, &slower, 99.0));
+        assert!(differ_by_noise(&open, &slower, 99.0));
+        assert!(!differ_by_noise(&open, &with_p99(320, 330, None), 99.0));
     }
 }

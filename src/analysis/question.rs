@@ -4,11 +4,11 @@ use super::assertion::{Assertion, unmet};
 use super::doubt::undecided;
 use super::production::in_production;
 use crate::measure::Bounds;
-use crate::model::config::CommitInterval;
+use crate::model::config::{CommitInterval, MAX_UNTIL_DECIDED};
 use crate::model::kafka::KafkaInfo;
 use crate::model::result::{RunInfo, StepReport};
 use crate::model::store::{StoreKind, StoreTraits};
-use crate::model::units::grouped;
+use crate::model::units::{Seconds, grouped};
 use crate::model::workload::Arrival;
 
 /// The settings of a run that its answer depends on.
@@ -32,8 +32,8 @@ pub(crate) struct Question {
     /// Whether messages come in bursts, instead of being spread over a commit interval.
     pub(super) has_bursts: bool,
     pub(super) warmup_seconds: f64,
-    /// Whether rates ran until they were decided, or their time was up.
-    pub(super) until_decided: bool,
+    /// Whether `--duration auto` wasn't given, and could be.
+    pub(super) may_run_auto: bool,
     /// The sentences that say how to get these figures in production; none for Kafka.
     pub(super) production: Vec<String>,
 }
@@ -54,7 +54,7 @@ impl Question {
             },
             has_bursts: info.run.arrival.arrival == Arrival::Burst,
             warmup_seconds: info.run.warmup_seconds.unwrap_or(0.0),
-            until_decided: info.until_decided,
+            may_run_auto: !info.until_decided && info.run.consumer_pause.is_none(),
             production: if info.kafka.is_none() { in_production(info) } else { Vec::new() },
         }
     }
@@ -73,17 +73,21 @@ impl Question {
         percentiles
     }
 
+    /// Whether a run of length `max` may decide a rate. An objective is met only with upper ends, which may take longer.
+    pub(crate) fn can_be_decided(&self, step: &StepReport, max: Seconds) -> bool {
+        let mut bounds = self.percentiles(step).into_iter().filter_map(|percentile| step.bounds(percentile));
+        step.tentative || !self.is_met(step) || bounds.all(|bounds| bounds.needs_seconds < max.as_f64())
+    }
+
     /// What the run of a rate leaves open, and which run would tell, in one or two sentences; `None` if nothing.
     pub(super) fn doubts(&self, step: &StepReport) -> Option<String> {
         let mut doubts = undecided(&self.objective, step);
         doubts.extend(step.tentative.then(|| {
             "the verdict is tentative: the run was too short to show whether the backlog grows".to_owned()
         }));
-        let advice = if doubts.is_empty() || self.until_decided {
-            ""
-        } else {
-            " --duration auto runs until it is decided."
-        };
+        let has_advice =
+            !doubts.is_empty() && self.may_run_auto && self.can_be_decided(step, MAX_UNTIL_DECIDED);
+        let advice = if has_advice { " `s3mq bench --duration auto` runs until it is decided." } else { "" };
         let asked =
             self.percentiles(step).into_iter().chain([99.0]).filter_map(|percentile| step.bounds(percentile));
         let open = asked

@@ -2,10 +2,13 @@
 
 use std::cmp::Ordering;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use super::runs::{discard_report, each_in_its_directory, refuse_lossy, say_injected, write_report};
-use super::{Config, Rig};
-use crate::analysis::{Decision, Kind, Question, Study, Upgrade, cheapest, decision, expense, interval_name};
+use super::{BenchError, Config, Rig};
+use crate::analysis::{
+    Decision, Kind, Question, Study, Upgrade, cheapest, decision, expense, interval_name, rates_in,
+};
 use crate::exit::{Exit, Failure};
 use crate::model::config::CommitInterval;
 use crate::model::result::{RunInfo, StepReport};
@@ -67,9 +70,31 @@ impl Tried {
         say(&format!("commit interval {}{length}", interval_name(info.run.commit.autocommit_duration_ms)));
         let mut finished = Vec::new();
         let ran = rig.sweep(&self.config, &mut finished).await;
-        self.step = finished.pop();
+        self.step = finished.pop().or(self.step.take());
         ran
     }
+
+    /// Runs it once more, with `info`. Unless that run is finished, the earlier result stays.
+    async fn run_again(&mut self, rig: &mut Rig, info: RunInfo) -> Result<(), Failure> {
+        let directory = self.config.output.output_dir.clone();
+        let aside = directory.join("earlier");
+        move_files(&directory, &aside).map_err(BenchError::Results)?;
+        self.config.info = info;
+        let ran = self.run(rig).await;
+        let tidied = if rates_in(&directory).is_empty() { move_files(&aside, &directory) } else { Ok(()) };
+        let tidied = tidied.and_then(|()| fs::remove_dir_all(&aside));
+        ran.and(tidied.map_err(|error| BenchError::Results(error).into()))
+    }
+}
+
+fn move_files(from: &Path, to: &Path) -> io::Result<()> {
+    fs::create_dir_all(to)?;
+    for entry in fs::read_dir(from)?.collect::<io::Result<Vec<_>>>()? {
+        if entry.file_type()?.is_file() {
+            fs::rename(entry.path(), to.join(entry.file_name()))?;
+        }
+    }
+    Ok(())
 }
 
 /// Runs the cheapest interval that may meet the objective until that is decided, and the next if it doesn't.
@@ -88,14 +113,15 @@ async fn confirm(rig: &mut Rig, tried: &mut [Tried], max: Seconds) -> Result<(),
     let of = |one: &Tried| one.step.as_ref().map(expense);
     by_expense.sort_by(|a, b| of(a).partial_cmp(&of(b)).unwrap_or(Ordering::Equal));
     for one in by_expense {
-        let decided = one.step.as_ref().map(|step| decision(&question.objective, step));
-        if decided == Some(Decision::Undecided) && !one.config.info.until_decided {
+        let is_worth_it = |step: &StepReport| {
+            decision(&question.objective, step) == Decision::Undecided && question.can_be_decided(step, max)
+        };
+        if one.step.as_ref().is_some_and(is_worth_it) && !one.config.info.until_decided {
             let longer = rig.config_with(|run| {
                 run.commit = one.config.info.run.commit.clone();
                 run.last_at_most(max);
             })?;
-            one.config.info = RunInfo { until_decided: true, ..longer.info };
-            one.run(rig).await?;
+            one.run_again(rig, RunInfo { until_decided: true, ..longer.info }).await?;
         }
         if one.step.as_ref().is_some_and(|step| question.is_met(step)) {
             break;

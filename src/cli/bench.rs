@@ -15,7 +15,8 @@ use crate::analysis::plan::Plan;
 use crate::bench::both;
 use crate::bench::runs::{self, Runs};
 use crate::exit::Exit;
-use crate::model::units::{Rate, grouped};
+use crate::model::config::MAX_UNTIL_DECIDED;
+use crate::model::units::{Rate, Seconds, grouped};
 use crate::output::console::{self, say};
 pub(super) use length::Length;
 pub(super) use objective::ObjectiveArgs;
@@ -78,7 +79,8 @@ const MAX_RATES: usize = 10_000;
 /// Runs `s3mq plan`, or `s3mq bench --dry-run`.
 pub(super) fn plan(args: Args) -> Result<Exit, Failure> {
     let rates = args.rates()?;
-    let setup = args.length.read(args.setup)?;
+    let limit = args.limit(&rates);
+    let setup = args.length.read(args.setup, limit)?;
     runs::check("", &[], &rates, &setup.info.run)?;
     let (records, is_embedded) = (setup.args.records()?, setup.args.is_embedded());
     let plan = Plan::of(&setup.info, records.as_ref(), &rates, args.repeat, &setup.args.output, is_embedded);
@@ -104,7 +106,8 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         return plan(args);
     }
     let rates = args.rates()?;
-    let mut setup = args.length.read(args.setup)?;
+    let limit = args.limit(&rates);
+    let mut setup = args.length.read(args.setup, limit)?;
     let objective = args.objective.record(&mut setup.info, &rates)?;
     let baseline = args.baseline.read(&setup.info, args.repeat, &setup.args.output.output_dir)?;
     let mut rig = setup.start(&rates).await?;
@@ -124,6 +127,13 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
 }
 
 impl Args {
+    /// The longest that each of `rates` may last with `--duration auto`.
+    fn limit(&self, rates: &[Rate]) -> Seconds {
+        rates
+            .last()
+            .map_or(MAX_UNTIL_DECIDED, |&highest| Length::limit(&self.setup, highest, MAX_UNTIL_DECIDED))
+    }
+
     fn rates(&self) -> Result<Vec<Rate>, Failure> {
         let [start, end, step] =
             [self.range_start, self.range_end, self.range_step].map(|rate| rate.or(self.rate));

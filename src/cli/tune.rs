@@ -53,12 +53,11 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
             "--autocommit-duration-ms is what is looked for: give --commit-intervals",
         ));
     }
-    let mut setup = args.length.read(args.setup)?;
+    let limit = Length::limit(&args.setup, args.rate, args.max_seconds);
+    let mut setup = args.length.read(args.setup, limit)?;
     let objective = args.objective.only_for(Some(args.rate)).record(&mut setup.info, &[args.rate])?;
-    let fits =
-        setup.args.max_rate_in_memory(args.max_seconds).map(|max| max.per_second() / args.rate.per_second());
-    let max = Seconds::try_from(args.max_seconds.as_f64() * fits.unwrap_or(1.0).min(1.0))
-        .map_err(Failure::usage)?;
+    // By now, a payload file has set the size of the messages.
+    let max = Length::limit(&setup.args, args.rate, args.max_seconds);
     let mut rig = setup.start(&[args.rate]).await?;
     let tuned = tune::run(&mut rig, args.rate, &args.commit_intervals, max).await;
     let best = rig.end(tuned).await?;

@@ -132,7 +132,8 @@ pub(crate) struct RunInfo {
     /// The options of each rate.
     #[serde(flatten)]
     pub(crate) run: RunArgs,
-    /// Whether a rate ended once its objective was decided, and `seconds_to_stream` was only its limit.
+    /// Whether a rate ended once its objective was decided, so that `seconds_to_stream` and `measured_seconds` were only
+    /// limits. The producers' `sending_seconds` is its length.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) until_decided: bool,
     /// Size and format of the messages.

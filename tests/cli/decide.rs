@@ -105,13 +105,28 @@ fn an_undecided_choice_is_confirmed_by_a_longer_run() {
 }
 
 #[test]
+fn an_interrupted_confirmation_leaves_the_earlier_result() {
+    let tune = s3mq("tune --rate 2000 --seconds-to-stream 1 --commit-intervals 500 --slo p99<60s --quiet");
+    let confirming = ["earlier/2000.json", "2000.csv.partial"]
+        .map(|name| tune.path(&format!("tune-results/500ms/{name}")));
+    let tune = tune.spawn();
+    crate::processes::wait_for("the confirmation", || {
+        confirming.iter().all(|file| file.exists()).then_some(())
+    });
+    tune.signal(rustix::process::Signal::INT);
+    let tune = tune.finish();
+    tune.exits(130).check(tune.stdout.contains("Commit every 500 ms."), "the answer");
+    tune.check(tune.read("tune-results/500ms/2000.json").contains("\"planned\": 2000"), "the earlier result");
+}
+
+#[test]
 fn auto_ends_a_rate_early_and_its_files_give_its_interval() {
     // No commit is that fast, so the first look decides.
     let bench = s3mq("bench --rate 200 --duration auto --commit-interval 100ms --slo p50<1ms --quiet --json")
         .args(["--producers=2", "--consumers=2", "--subscription=s", "--subscription-type=shared"])
         .run();
     let row = json_lines(bench.exits(4)).remove(0);
-    assert!(row["planned"].as_u64() < Some(600 * 200) && row["planned"] == row["received"], "{row}");
+    assert!(row["planned"].as_u64().unwrap() < 600 * 200 && row["planned"] == row["received"], "{row}");
     let low_ms = row["p99_low"].as_f64().unwrap() * 1e3;
     assert!(low_ms <= row["p99"].as_f64().unwrap() * 1e3, "{row}");
     for command in ["merge benchmark-results/200.hlog", "report --markdown benchmark-results"] {

@@ -42,7 +42,7 @@ fn a_fleet_ends_a_rate_once_it_is_decided() {
     let bench = "bench --rate 200 --duration auto --commit-interval 1s --producers 2 --assert p50<1ms --json";
     let led = leader(&store, bench).run();
     let row: Value = serde_json::from_str(&led.exits(4).stdout).unwrap();
-    assert!(row["planned"].as_u64() < Some(600 * 200) && row["planned"] == row["received"], "{row}");
+    assert!(row["planned"].as_u64().unwrap() < 600 * 200 && row["planned"] == row["received"], "{row}");
     for worker in workers.map(Running::finish) {
         worker.exits(0);
     }

@@ -120,10 +120,11 @@ fn leader(sweeps: &[Sweep], rate: Rate) -> String {
         ([], _) => format!("none {passes}"),
         ([(only, _)], _) => format!("only {} {passes}", only.name),
         (some, _) if some.len() < sweeps.len() => format!("{} of {} sweeps pass", some.len(), sweeps.len()),
-        (_, [(name, lowest, best), (_, next, other), ..])
-            if next / lowest >= ALIKE && !differ_by_noise(best, other, 99.0) =>
-        {
-            format!("{name} has the lowest p99")
+        (_, [(name, lowest, best), (second, next, other), ..]) if next / lowest >= ALIKE => {
+            match differ_by_noise(best, other, 99.0) {
+                true => format!("these runs are too short to tell {name} and {second} apart in p99"),
+                false => format!("{name} has the lowest p99"),
+            }
         }
         (_, [(first, ..), (second, ..), ..]) => format!("{first} and {second} have about the same p99"),
         _ => format!("each {passes}"),

@@ -5,7 +5,7 @@ use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 use super::setup::{Setup, SetupArgs};
 use crate::exit::Failure;
 use crate::model::config::MAX_UNTIL_DECIDED;
-use crate::model::units::Seconds;
+use crate::model::units::{Rate, Seconds};
 
 /// Whether rates run until they are decided. A command has it before its [`SetupArgs`], which take the value away.
 #[derive(Debug)]
@@ -29,15 +29,22 @@ impl Length {
         option.value_parser(parse).help(help)
     }
 
-    /// Validates the options, and reads the files that they name.
-    pub(in crate::cli) fn read(&self, mut args: SetupArgs) -> Result<Setup, Failure> {
+    /// How long `rate` may run undecided: `max`, or for as long as the embedded store can hold its messages.
+    pub(in crate::cli) fn limit(args: &SetupArgs, rate: Rate, max: Seconds) -> Seconds {
+        let fits = args.max_rate_in_memory(max).filter(|fits| *fits < rate);
+        let seconds = fits.map(|fits| (max.as_f64() * fits.per_second() / rate.per_second()).floor());
+        seconds.and_then(|seconds| Seconds::try_from(seconds).ok()).unwrap_or(max)
+    }
+
+    /// Validates the options, and reads the files that they name. `auto` lasts for `limit` at most.
+    pub(in crate::cli) fn read(&self, mut args: SetupArgs, limit: Seconds) -> Result<Setup, Failure> {
         if self.is_auto {
             if args.run.consumer_pause.is_some() {
                 return Err(Failure::usage(
                     "--consumer-pause comes in the middle of a rate, which --duration auto doesn't know; give a time",
                 ));
             }
-            args.run.last_at_most(MAX_UNTIL_DECIDED);
+            args.run.last_at_most(limit);
         }
         let mut setup = args.read()?;
         setup.info.until_decided = self.is_auto;

@@ -115,7 +115,8 @@ fn method() -> Markup {
             ul {
                 li { "Latency counts from when a message was due by the schedule to its delivery, so that a stall shows in full." }
                 li { "What was due within the warm-up, or after the last whole commit interval, is in no latency." }
-                li { "Percentiles are nearest-rank, within 0.1 %. One with fewer than ten messages beyond it says little: it is left out or marked ~, but for those over time." }
+                li { "Percentiles are nearest-rank, within 0.1 %. One with fewer than ten messages beyond it says little: it is left out or marked ~, but for those over time. So is one marked that has too few commits for an upper end." }
+                li { "Bands are 95 % confidence intervals: where the value of an endless run lies, judging by the scatter between sections of this one." }
                 li { "The floor is about the least latency that the commit interval and the store's round trips, measured before the run, allow." }
                 li { "Costs are the requests of the steady state and storage at list prices, without transfer out of the region and replication." }
                 li { "Producers and consumers ran on one machine, unless latencies have a ±: the most by which the clocks of several hosts can be off." }
