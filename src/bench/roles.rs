@@ -150,7 +150,7 @@ impl Roles {
 
     /// The lateness of the commits of each consumer or, with a subscription, of each table's consumers together.
     pub(super) fn lateness(&self, run: &RunArgs) -> Vec<Lateness> {
-        let new = || Lateness::new(run.commit.interval(), run.arrival.arrival == Arrival::Poisson);
+        let new = || Lateness::new(run.commit.interval(), run.arrival.arrival != Arrival::Uniform);
         let mut all = BTreeMap::new();
         for consumer in self.of(Kind::Consumer) {
             let reader =

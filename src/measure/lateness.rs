@@ -76,7 +76,7 @@ pub(crate) enum Trend {
 #[derive(Clone, Debug)]
 pub(crate) struct Lateness {
     interval_seconds: f64,
-    has_random_arrivals: bool,
+    has_uneven_arrivals: bool,
     /// When the first commit was ready, and how many seconds a point covers.
     origin: Option<f64>,
     width: f64,
@@ -84,10 +84,10 @@ pub(crate) struct Lateness {
 }
 
 impl Lateness {
-    pub(crate) fn new(commit_interval: Duration, has_random_arrivals: bool) -> Self {
+    pub(crate) fn new(commit_interval: Duration, has_uneven_arrivals: bool) -> Self {
         let interval_seconds = commit_interval.as_secs_f64();
         let width = jitter_seconds(interval_seconds);
-        Self { interval_seconds, has_random_arrivals, origin: None, width, points: BTreeMap::new() }
+        Self { interval_seconds, has_uneven_arrivals, origin: None, width, points: BTreeMap::new() }
     }
 
     pub(crate) fn add(&mut self, commit: Commit) {
@@ -137,8 +137,8 @@ impl Lateness {
         let is_always_above = |seconds: f64| points.iter().all(|point| point.lateness() > seconds);
         let is_slow = is_always_above(self.interval_seconds.max(SLOW_SECONDS));
         let error_rate = if is_slow { ERROR_RATE_IF_SLOW } else { ERROR_RATE } / tested as f64;
-        // A store that is never idle delivers at its own pace, so what the arrivals drew is no noise of the store.
-        if self.has_random_arrivals && is_always_above(self.interval_seconds) {
+        // A store that is never idle delivers at its own pace, so uneven arrivals are no noise of the store.
+        if self.has_uneven_arrivals && is_always_above(self.interval_seconds) {
             residue = residue.min(Fit::of(&points, |point| (point.received, point.delivered)).residue);
         }
         let margin = t.inverse_cdf(1.0 - error_rate) * (residue / (points.len() - 2) as f64 / spread).sqrt();
@@ -222,6 +222,21 @@ mod tests {
         let trend = Lateness::trend(&[run(4, growing)], 1.0);
         assert!(matches!(trend, Trend::Growing { slope, .. } if (slope - 0.2).abs() < 1e-9), "{trend:?}");
         assert_eq!(Lateness::trend(&[run(4, |_| 3.0)], 1.0), Trend::Level);
+    }
+
+    #[test]
+    fn bursts_that_share_a_commit_do_not_hide_an_overload() {
+        // Of a real run. The third commit was closed soon after a burst, and so seems later than the others.
+        let mut lateness = Lateness::new(Duration::from_secs(1), true);
+        for (messages, ready, delivered, received) in [
+            (100.0, 0.5, 1.894, 100.0),
+            (100.0, 1.5, 3.163, 200.0),
+            (200.0, 3.16, 5.755, 400.0),
+            (100.0, 4.5, 7.039, 500.0),
+        ] {
+            lateness.add(Commit { messages, ready, delivered, received });
+        }
+        assert!(matches!(Lateness::trend(&[lateness], 1.0), Trend::Growing { .. }));
     }
 
     #[test]

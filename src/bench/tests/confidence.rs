@@ -267,7 +267,7 @@ fn auto_decides_rightly() {
 fn percent_growing(store: Store, interval: f64, arrival: Arrival, seconds: f64, seeds: u64) -> f64 {
     let grows = |&seed: &u64| {
         let mut pipeline = Pipeline::new(store, interval, arrival, seconds, seed);
-        let mut lateness = Lateness::new(Duration::from_secs_f64(interval), arrival == Arrival::Poisson);
+        let mut lateness = Lateness::new(Duration::from_secs_f64(interval), arrival != Arrival::Uniform);
         std::iter::from_fn(|| pipeline.next()).for_each(|(_, commit)| lateness.add(commit));
         matches!(Lateness::trend(&[lateness], seconds / 10.0), Trend::Growing { .. })
     };
