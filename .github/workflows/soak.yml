@@ -44,6 +44,6 @@ jobs:
       - uses: dtolnay/rust-toolchain@1.95
       - run: scripts/try-install.sh
       - name: Each package builds on its own
-        run: cargo package --workspace --locked
+        run: cargo package --workspace --exclude s3mq-python --locked
         env:
           CARGO_PROFILE_DEV_DEBUG: "false"

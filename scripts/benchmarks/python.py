@@ -57,12 +57,17 @@ def medians(run: Run, once: Callable[[], dict[str, float]]) -> dict[str, float]:
 def paced(run: Run) -> dict[str, float]:
     topic, seconds = uuid4().hex, run["seconds"]
     with ExitStack() as stack:
-        producers = [role(run, topic, "paced_producer", index, PRODUCERS, RATE, seconds) for index in range(PRODUCERS)]
-        consumers = [role(run, topic, "paced_consumer") for _ in range(CONSUMERS)]
-        for process in [stack.enter_context(process) for process in producers + consumers]:
-            process.await_text("ready")
-        # In that time the consumers divide the keys. A bench waits for that too.
-        start = time.monotonic() + 3
+
+        def started(*roles: tuple[object, ...]) -> list[Process]:
+            processes = [stack.enter_context(role(run, topic, *arguments)) for arguments in roles]
+            for process in processes:
+                process.await_text("ready")
+            return processes
+
+        # In the order of a bench.
+        consumers = started(*[("paced_consumer",)] * CONSUMERS)
+        producers = started(*[("paced_producer", index, PRODUCERS, RATE, seconds) for index in range(PRODUCERS)])
+        start = time.monotonic() + 0.5
         for process in producers + consumers:
             assert process.child.stdin
             process.child.stdin.write(b"%f\n" % start)
