@@ -114,7 +114,7 @@ class Statistics:
     """The state of a subscription, as its consumers last saved it.
 
     backlog: committed messages that aren't acknowledged.
-    unacknowledged: those of them that were delivered.
+    unacknowledged: those of them that were delivered, and up to 63 for each consumer that are next.
     acknowledged_until: all messages before it are acknowledged.
     versions_behind: versions from there to the latest.
     """

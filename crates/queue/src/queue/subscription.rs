@@ -16,6 +16,9 @@ use crate::subscription::{
     SubscriptionStats, SubscriptionType,
 };
 
+/// How many messages are dispatched at a time for a caller that takes them one by one.
+const AHEAD: usize = 64;
+
 /// The options of a [`QueueSubscription`].
 #[derive(Clone, Debug)]
 #[must_use]
@@ -163,7 +166,7 @@ impl QueueSubscription {
             if let Some(failure) = &self.failure {
                 return Err(failure.clone());
             }
-            match self.subscription.receive(max.max(1)).await {
+            match self.subscription.receive_ahead(max.max(1), if max > 1 { max } else { AHEAD }).await {
                 Ok(Delivery::Messages(messages)) => {
                     return Ok(MessageBatch::delivered(messages, &self.control.handle));
                 }
@@ -231,7 +234,7 @@ pub struct Statistics {
     pub subscription_type: SubscriptionType,
     /// Committed messages that aren't acknowledged.
     pub backlog: u64,
-    /// Those of them that were delivered.
+    /// Those of them that were delivered, and up to 63 for each consumer that are next.
     pub unacknowledged: u64,
     /// All messages before it are acknowledged.
     pub acknowledged_until: Position,

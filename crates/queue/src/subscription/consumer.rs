@@ -89,13 +89,32 @@ impl Subscription {
     /// # Errors
     /// When the queue fails, or another consumer has taken over. Nothing is delivered after that.
     pub async fn receive(&mut self, max: usize) -> Result<Delivery, SubscriptionError> {
+        self.receive_ahead(max, max).await
+    }
+
+    /// The same, but dispatches up to `ahead` messages at a time, which looks at all slots once for all of them. Each is
+    /// still delivered, and counted, only when it is returned. With `max_redeliveries` nothing is dispatched ahead, since
+    /// deliveries may be counted then.
+    pub(crate) async fn receive_ahead(
+        &mut self,
+        max: usize,
+        ahead: usize,
+    ) -> Result<Delivery, SubscriptionError> {
         let shared = self.shared.clone();
+        let ahead = if shared.options.max_redeliveries.is_none() { ahead } else { max };
         loop {
+            if shared.options.max_redeliveries.is_none()
+                && self.queue.front().is_some_and(|next| next.redeliveries == 0)
+                && let Some(due) = shared.slots.lock().take_redeliveries(max.min(shared.options.max_entries))
+            {
+                self.queue.push_front(due);
+            }
             if let Some(messages) = shared.next(&mut self.queue, max, &mut 0).await? {
                 return Ok(Delivery::Messages(messages));
             }
             let _waiting = shared.waiting_handler();
-            match self.next_delivery(max).await? {
+            // Boxed, so that the calls that need none don't move its large future.
+            match Box::pin(self.next_delivery(ahead)).await? {
                 Delivery::Messages(messages) => self.queue.push_back(messages),
                 other => return Ok(other),
             }

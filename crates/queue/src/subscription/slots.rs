@@ -176,6 +176,8 @@ pub(super) struct Slots {
     generation: u64,
     max_redeliveries: Option<u32>,
     ack_timeout: Option<Duration>,
+    /// False only if no slot has a redelivery, which saves looking at each of them.
+    may_redeliver: bool,
     /// Whether slots were taken since the table was opened for them.
     pub has_new: bool,
     pub ended: Ended,
@@ -435,6 +437,7 @@ impl Slots {
                 self.count(&messages);
             }
             if let Some(at) = redeliver_at {
+                self.may_redeliver = true;
                 for run in messages.runs() {
                     if let Some(held) = self.held.get_mut(&run.slot()) {
                         held.redelivery.insert(at, run);
@@ -487,6 +490,7 @@ impl Slots {
 
     /// A handler refused these messages: they are delivered again at this time, or by the next owner of a revoked slot.
     pub(super) fn nack(&mut self, messages: &Messages, redeliver_at: Instant) {
+        self.may_redeliver = true;
         for run in messages.runs() {
             // Ignored if this consumer lost the slot since, and got it back.
             let held = self.held.get_mut(&run.slot()).filter(|held| run.generation >= held.generation);
@@ -505,6 +509,11 @@ impl Slots {
 
     /// Messages that are due for redelivery, at most `max`. Those of a revoked slot are left to its next owner.
     pub(super) fn take_redeliveries(&mut self, max: usize) -> Option<Messages> {
+        self.may_redeliver =
+            self.may_redeliver && self.held.values().any(|held| held.redelivery.first().is_some());
+        if !self.may_redeliver {
+            return None;
+        }
         let now = Instant::now();
         let mut held = self.held.values_mut().filter(|held| !held.is_revoked());
         held.find_map(|held| {

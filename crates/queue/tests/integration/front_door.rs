@@ -348,6 +348,27 @@ async fn a_dropped_message_comes_again_unless_it_was_acknowledged() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_is_dispatched_ahead_comes_after_redeliveries_and_is_not_counted() {
+    let server = server("").await;
+    let queue = queue(&server).await;
+    send(&queue, &["a", "b", "c"]).await;
+    for kind in [SubscriptionType::Exclusive, SubscriptionType::KeyShared] {
+        let builder =
+            queue.subscription(&kind.to_string()).subscription_type(kind).nack_delay(Duration::ZERO);
+        let mut subscription = builder.clone().open().await.unwrap();
+        next(&mut subscription).await.nack();
+        for expected in [("a", 1), ("b", 0)] {
+            let message = next(&mut subscription).await;
+            assert_eq!((text(&message), message.redeliveries()), expected);
+            message.ack();
+        }
+        subscription.close().await.unwrap();
+        let last = next(&mut builder.open().await.unwrap()).await;
+        assert_eq!((text(&last), last.redeliveries()), ("c", 0));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_batch_is_settled_as_a_whole() {
     let server = server("").await;
     let queue = queue(&server).await;
