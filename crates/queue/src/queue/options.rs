@@ -69,6 +69,8 @@ impl QueueBuilder {
     /// | `ca_bundle` | a PEM file of further certificate authorities |
     /// | `server_side_encryption`, `sse_kms_key_id`, `sse_bucket_key_enabled`, `checksum_algorithm` | for buckets that require them |
     /// | `conditional_put`, `s3_allow_unsafe_rename` | ignored: a commit is always a conditional PUT |
+    /// | `timeout`, `connect_timeout`, `max_retries`, `retry_timeout` | ignored with a warning: this builder has its own |
+    /// | `ec2_metadata_disabled` | ignored beside fixed credentials |
     pub fn option(mut self, name: impl AsRef<str>, value: impl Into<String>) -> Self {
         let name = name.as_ref().to_ascii_lowercase();
         self.options.insert(name.strip_prefix("aws_").unwrap_or(&name).to_owned(), value.into());
@@ -112,9 +114,9 @@ impl QueueBuilder {
     pub async fn open(self) -> Result<Queue, Error> {
         let path: LakePath =
             self.url.parse().map_err(|problem| Error::invalid(format!("the queue's URL {problem}")))?;
-        if path.bucket.is_none() && self.url.contains(":/") {
+        if path.bucket.is_none() && (self.url.contains(":/") || self.url.starts_with('/')) {
             return Err(Error::invalid(format!(
-                "the queue's URL {:?} must be s3://BUCKET/PATH or a PATH",
+                "the queue's URL {:?} must be s3://BUCKET/PATH or a PATH within a bucket",
                 self.url
             )));
         }
@@ -189,9 +191,13 @@ impl QueueBuilder {
                     overrides.trust = Trust::Also(pem.into());
                 }
                 "allow_invalid_certificates" | "conditional_put" | "s3_allow_unsafe_rename" => {}
+                "ec2_metadata_disabled" if has("access_key_id") => {}
+                "timeout" | "connect_timeout" | "max_retries" | "retry_timeout" => tracing::warn!(
+                    "the option {name:?} is ignored; set the queue's own request_timeout, retry_timeout or stall_timeout"
+                ),
                 name => {
                     let known = AS_VARIABLES.iter().find(|(names, _)| names.contains(&name));
-                    let (_, targets) = known.ok_or_else(|| invalid(&unknown(name)))?;
+                    let (_, targets) = known.ok_or_else(|| invalid(&unknown()))?;
                     targets.iter().for_each(|variable| variables.set(variable, value));
                 }
             }
@@ -213,10 +219,7 @@ impl QueueBuilder {
 }
 
 /// What to do about an option that doesn't exist. Leaving a misspelt one out could choose another store.
-fn unknown(name: &str) -> String {
-    if name.contains("timeout") || name.contains("retr") {
-        return "is unknown; set the queue's own request_timeout, retry_timeout or stall_timeout".to_owned();
-    }
+fn unknown() -> String {
     let names: Vec<_> = OPTIONS.into_iter().chain(AS_VARIABLES.map(|(names, _)| names[0])).collect();
     format!("is unknown; the options are {}", names.join(", "))
 }
@@ -277,9 +280,7 @@ mod tests {
             let resolved = builder().option(name, "x").resolve(Some("bucket".to_owned()));
             resolved.err().map(|error| error.to_string()).unwrap_or_default()
         };
-        assert!(
-            said("endpiont").contains("endpoint_url") && said("connect_timeout").contains("request_timeout")
-        );
+        assert!(said("endpiont").contains("endpoint_url") && said("connect_timeout").is_empty());
         assert!(OPTIONS.iter().all(|name| !said(name).contains("is unknown")));
     }
 

@@ -281,6 +281,7 @@ async fn errors_have_kinds_and_remedies() {
     let invalid = (ErrorKind::Invalid, None);
     assert_eq!(described(builder(&server, "gs://s3mq/orders").open().await), invalid);
     assert_eq!(described(builder(&server, "s3:/s3mq/orders").option("bucket", "s3mq").open().await), invalid);
+    assert_eq!(described(builder(&server, "/a/local/table").option("bucket", "s3mq").open().await), invalid);
     let no_bucket = builder(&server, "s3://another/orders").open().await;
     assert_eq!(described(no_bucket), (ErrorKind::Invalid, Some(Remedy::CreateBucket)));
     let wrong_key = builder(&server, "s3://s3mq/orders").option("secret_access_key", "wrong").open().await;
