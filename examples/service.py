@@ -4,7 +4,8 @@
 usage: service.py ORDERS_URL INVOICES_URL
 
 Run as many as you need. SIGTERM and Ctrl-C let it finish its batch. After a kill, others take over within seconds and may
-repeat the last invoices, which have the same id then. An order that can't be read ends up in ORDERS_URL-dead-letter.
+repeat the last invoices, which have the same id then.
+An order that can't be read is passed by later ones, and ends up in ORDERS_URL-dead-letter.
 """
 
 import json
@@ -37,10 +38,12 @@ def serve(orders: s3mq.Queue, invoices: s3mq.Queue) -> None:
                 messages.append(more)
             for message in messages:
                 try:
-                    producer.send(invoice(message), key=message.key)
-                except (ValueError, KeyError, TypeError) as error:
-                    log.warning("the order at %s is refused: %r", message.position, error)
+                    text = invoice(message)
+                except Exception:
+                    log.exception("the order at %s is refused", message.position)
                     message.nack()
+                else:
+                    producer.send(text, key=message.key)
             # An order is acknowledged only once its invoice is committed. After `nack`, `ack` does nothing.
             producer.flush()
             for message in messages:

@@ -2,13 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
 import atexit
+import math
+import multiprocessing.util
 import queue
+import sys
 import threading
 import warnings
 import weakref
 from collections.abc import Callable, Generator, Mapping
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
+from functools import partial
+from time import monotonic
 from typing import TYPE_CHECKING, Any
 
 from . import _native
@@ -19,13 +25,34 @@ from ._waiting import end_logging, finish, logger, start_logging, wait
 if TYPE_CHECKING:
     from typing_extensions import Self
 
-# How long a block that Ctrl-C or a cancellation ends waits for its close, which then goes on in the background.
-INTERRUPTED_SECONDS = 0.5
-# How long the interpreter's exit waits for that, and for what was left open.
+# For how long after Ctrl-C or a cancellation closing is waited for, by all blocks and the exit together.
+INTERRUPTED_SECONDS = 0.7
+# How long any other exit waits for what is being closed.
 EXIT_SECONDS = 3
 MAX_BATCH_MESSAGES = 65_536
 
 _open: weakref.WeakSet[Closable] = weakref.WeakSet()
+_callbacks: weakref.WeakSet[Callbacks] = weakref.WeakSet()
+_has_started = False
+_interrupted_at = -math.inf
+
+
+def patience() -> float:
+    """How long an interrupted program may still wait."""
+    global _interrupted_at
+    if monotonic() > _interrupted_at + 2 * INTERRUPTED_SECONDS:
+        _interrupted_at = monotonic()
+    return max(0, _interrupted_at + INTERRUPTED_SECONDS - monotonic())
+
+
+def _start() -> None:
+    global _has_started
+    if not _has_started:
+        _has_started = True
+        start_logging()
+        if multiprocessing.parent_process():
+            # Its forked workers end without atexit.
+            multiprocessing.util.Finalize(None, _close_after_threads, exitpriority=0)
 
 
 def open_queue(
@@ -33,7 +60,7 @@ def open_queue(
 ) -> _native.Call[_native.Queue]:
     given = [(name, str(value)) for name, value in (storage_options or {}).items() if value is not None]
     call = _native.open_queue(url, given, options)
-    start_logging()
+    _start()
     return call
 
 
@@ -87,7 +114,7 @@ class Closable:
 
 @atexit.register
 def _close_all() -> None:
-    if _native.is_forked():
+    if _native.is_forked() or not _has_started:
         return
     # In reverse order, and all of them even if a warning is raised.
     with ExitStack() as steps:
@@ -97,9 +124,27 @@ def _close_all() -> None:
             steps.callback(closable.__del__)
 
 
+def _close_after_threads() -> None:
+    """A worker of multiprocessing may run its finalizers before it waits for its threads."""
+    ours = (threading.main_thread(), threading.current_thread())
+    if others := [thread for thread in threading.enumerate() if not thread.daemon and thread not in ours]:
+
+        def close() -> None:
+            others[0].join()
+            _close_after_threads()
+
+        threading.Thread(target=close, daemon=False).start()
+    else:
+        _close_all()
+
+
 def _await_closed() -> None:
+    was_interrupted = isinstance(getattr(sys, "last_value", None), KeyboardInterrupt) and not hasattr(sys, "ps1")
+    deadline = monotonic() + (patience() if was_interrupted else EXIT_SECONDS)
     try:
-        _native.closed_all().wait(EXIT_SECONDS)
+        _native.closed_all().wait(max(0, deadline - monotonic()))
+        for callbacks in list(_callbacks):
+            callbacks.join(deadline)
     except (TimeoutError, KeyboardInterrupt):
         problem = "s3mq exits before all is closed: messages may be uncommitted, or acknowledgements unsaved"
         warnings.warn(problem, UnclosedWarning, stacklevel=1)
@@ -126,7 +171,7 @@ class BaseProducer(Closable):
         pending = self.pending
         super()._abandon()
         if pending:
-            problem = f"a producer was dropped with {pending} messages that aren't committed; close it, or use `with`"
+            problem = f"a producer was dropped with uncommitted messages ({pending}); close it, or use `with`"
             warnings.warn(problem, UnclosedWarning, stacklevel=3)
 
 
@@ -156,7 +201,8 @@ class Confirmation:
     After an error the message may still have been committed, once, if the store's answer was lost.
     """
 
-    __slots__ = ("_callbacks", "_commit")
+    __slots__ = ("_added", "_callbacks", "_commit")
+    _added: list[Callable[[Confirmation], object]]
 
     def __init__(self, commit: _native.Commit, callbacks: Callbacks) -> None:
         self._commit = commit
@@ -178,9 +224,30 @@ class Confirmation:
             return error
         return None
 
+    def cancelled(self) -> bool:
+        """False: a message that was sent can't be taken back."""
+        return False
+
     def add_done_callback(self, callback: Callable[[Confirmation], object]) -> None:
-        """Has `callback(self)` called once it is done, in a thread of its producer's and in the order of these calls."""
-        self._callbacks.add(self, callback)
+        """Has `callback(self)` called once it is done, in the order of these calls.
+
+        That is in the caller's event loop, or without one in a thread of the producer's.
+        """
+        self._added = [*getattr(self, "_added", ()), callback]
+        call: Callable[[], object] = partial(self._call, callback)
+        with suppress(RuntimeError):
+            call = partial(asyncio.get_running_loop().call_soon_threadsafe, call)
+        self._callbacks.add(self, call)
+
+    def remove_done_callback(self, callback: Callable[[Confirmation], object]) -> int:
+        """Takes a callback back, and returns how often it was there."""
+        added = getattr(self, "_added", [])
+        self._added = [other for other in added if other != callback]
+        return len(added) - len(self._added)
+
+    def _call(self, callback: Callable[[Confirmation], object]) -> None:
+        if callback in self._added:
+            callback(self)
 
     def __await__(self) -> Generator[Any, None, None]:
         yield from finish(self._commit.outcome()).__await__()
@@ -190,11 +257,12 @@ class Callbacks:
     """Calls the callbacks of a producer's confirmations, in a thread that lives while there are any."""
 
     def __init__(self) -> None:
-        self._waiting: queue.SimpleQueue[tuple[Confirmation, Callable[[Confirmation], object]]] = queue.SimpleQueue()
+        self._waiting: queue.SimpleQueue[tuple[Confirmation, Callable[[], object]]] = queue.SimpleQueue()
         self._lock = threading.RLock()
         self._thread: threading.Thread | None = None
+        _callbacks.add(self)
 
-    def add(self, confirmation: Confirmation, callback: Callable[[Confirmation], object]) -> None:
+    def add(self, confirmation: Confirmation, callback: Callable[[], object]) -> None:
         confirmation.done()  # Raises after a fork, where the lock may be held for ever.
         with self._lock:
             self._waiting.put((confirmation, callback))
@@ -212,16 +280,18 @@ class Callbacks:
             if not confirmation.done():
                 confirmation.exception()
             try:
-                callback(confirmation)
+                callback()
             except BaseException:  # noqa: BLE001 - later callbacks must still be called
                 logger.exception("the callback of a confirmation failed")
 
-    def join(self) -> None:
+    def join(self, deadline: float | None = None) -> None:
         """Waits until all have been called, unless one of them is the caller."""
         with self._lock:
             thread = self._thread
         if thread and thread is not threading.current_thread():
-            thread.join()
+            thread.join(None if deadline is None else max(0, deadline - monotonic()))
+            if thread.is_alive():
+                raise TimeoutError("callbacks are still running")
 
     def __bool__(self) -> bool:
         return self._thread is not None

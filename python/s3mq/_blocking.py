@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from time import monotonic
 from typing import TYPE_CHECKING
 
 from . import _native
 from ._base import (
-    INTERRUPTED_SECONDS,
     MAX_BATCH_MESSAGES,
     BaseConsumer,
     BaseProducer,
@@ -16,6 +16,7 @@ from ._base import (
     Closable,
     Confirmation,
     open_queue,
+    patience,
 )
 from ._errors import Error
 from ._native import Batch, Message
@@ -101,7 +102,7 @@ class _Block(Closable):
             return
         if kind is KeyboardInterrupt:
             with suppress(TimeoutError):
-                wait(self._close(), INTERRUPTED_SECONDS)
+                wait(self._close(), patience())
         else:
             self.close()
 
@@ -122,7 +123,7 @@ class Producer(BaseProducer, _Block):
     def send_batch(self, batch: ArrowArray | ArrowStream) -> Confirmation:
         """Sends the rows of an Arrow table, record batch or stream, in order and in as many commits as they need.
 
-        It has the column `data` and perhaps `key`, each binary or string. A plain array counts as `data`.
+        It has the column `data` and perhaps `key`, each binary or string. One plain array counts as `data`.
         """
         for rows in _native.RecordBatches(batch):
             commit = wait(self._inner.send_rows(rows))
@@ -134,13 +135,14 @@ class Producer(BaseProducer, _Block):
 
     def close(self, timeout: Seconds | None = None) -> None:
         """Commits what was sent, and then waits for the callbacks. After TimeoutError, it goes on in the background."""
-        call = self._close()
+        left = _native.seconds(timeout)
+        call, deadline = self._close(), None if left is None else monotonic() + left
         try:
             wait(call, timeout)
         except Error:
-            self._callbacks.join()
+            self._callbacks.join(deadline)
             raise
-        self._callbacks.join()
+        self._callbacks.join(deadline)
 
 
 class Consumer(BaseConsumer, _Block):
@@ -153,17 +155,22 @@ class Consumer(BaseConsumer, _Block):
         return self
 
     def __next__(self) -> Message:
-        if message := self._inner.try_receive() or wait(self._inner.receive(None)):
-            return message
-        raise StopIteration
+        while not (message := self._inner.try_receive()):
+            if not wait(self._inner.receive(None)):
+                raise StopIteration
+        return message
 
     def poll(self, timeout: Seconds | None = None) -> Message | None:
         """The next message; None if none came in this time, or after `stop`."""
-        return self._inner.try_receive() or wait(self._inner.receive(timeout))
+        while not (message := self._inner.try_receive()) and wait(self._inner.receive(timeout)):
+            pass
+        return message
 
     def poll_batch(self, timeout: Seconds | None = None, *, max_messages: int = MAX_BATCH_MESSAGES) -> Batch | None:
         """Like `poll`, with the messages that follow in the same data file. A subscription gives 1,000 at most."""
-        return wait(self._inner.receive_batch(timeout, max_messages))
+        while not (batch := self._inner.take_batch()) and wait(self._inner.receive_batch(timeout, max_messages)):
+            pass
+        return batch
 
     def batches(self, *, max_messages: int = MAX_BATCH_MESSAGES) -> Iterator[Batch]:
         """Iterates over the results of `poll_batch`, until `stop` is called."""

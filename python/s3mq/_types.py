@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Literal, NamedTuple, Protocol, TypedDict
 
-Seconds = float | timedelta
+Seconds = float | timedelta | str
 Bytes = bytes | bytearray | memoryview | str
 Start = str | int | datetime | timedelta
 SubscriptionType = Literal["exclusive", "failover", "shared", "key_shared"]
@@ -19,7 +19,7 @@ class ArrowStream(Protocol):
 
 
 class QueueOptions(TypedDict, total=False):
-    """The keyword arguments of `Queue`. Times are seconds or timedeltas.
+    """The keyword arguments of `Queue`. Times are seconds, timedeltas or text like "500ms".
 
     request_timeout: the limit of one attempt of a request; 30 s.
     retry_timeout: how long a request is retried while the store answers others; 60 s.
@@ -36,7 +36,7 @@ class QueueOptions(TypedDict, total=False):
 
 
 class ProducerOptions(TypedDict, total=False):
-    """The keyword arguments of `Queue.producer`. Times are seconds or timedeltas.
+    """The keyword arguments of `Queue.producer`. Times are seconds, timedeltas or text like "500ms".
 
     commit_interval: how often a batch is committed; 1 s. With 0 (the bench's `auto`), as soon as the last one is.
     group_commit: share commits with the table's other producers that do so, at the same interval; False.
@@ -65,7 +65,7 @@ class ProducerOptions(TypedDict, total=False):
 
 
 class ConsumerOptions(TypedDict, total=False):
-    """The keyword arguments of `Queue.consumer`. Times are seconds or timedeltas.
+    """The keyword arguments of `Queue.consumer`. Times are seconds, timedeltas or text like "500ms".
 
     start: "earliest" (the default), "latest", a version (int), a datetime with a time zone, an age (timedelta), or
         one of them as text, like "2026-12-24T08:00:00Z" or "2h". An existing subscription resumes instead.

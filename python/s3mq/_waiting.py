@@ -1,7 +1,6 @@
 """Waiting for the native module, in a thread or in an event loop, and passing its log records on."""
 
 import asyncio
-import functools
 import logging
 import threading
 import weakref
@@ -12,7 +11,7 @@ from ._types import Seconds
 
 T = TypeVar("T")
 logger = logging.getLogger("s3mq")
-_forwarding = threading.Lock()
+_forwarding = threading.RLock()
 
 
 def forward_logs() -> None:
@@ -20,7 +19,6 @@ def forward_logs() -> None:
         logger.log(level, text)
 
 
-@functools.cache
 def start_logging() -> None:
     """Also forwards records while no call waits. The queue's own threads never take the GIL, so they can't."""
 

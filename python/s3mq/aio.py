@@ -19,7 +19,6 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from . import _native
 from ._base import (
-    INTERRUPTED_SECONDS,
     MAX_BATCH_MESSAGES,
     BaseConsumer,
     BaseProducer,
@@ -27,6 +26,7 @@ from ._base import (
     Closable,
     Confirmation,
     open_queue,
+    patience,
 )
 from ._errors import Error
 from ._native import Batch, Message
@@ -119,7 +119,7 @@ class _Block(Closable):
             self.__del__()
         elif kind in (asyncio.CancelledError, KeyboardInterrupt):
             with suppress(asyncio.TimeoutError):
-                await asyncio.wait_for(finish(self._close()), INTERRUPTED_SECONDS)
+                await asyncio.wait_for(finish(self._close()), patience())
         else:
             await self.close()
 
@@ -156,8 +156,9 @@ class Producer(BaseProducer, _Block):
 
     async def send_batch(self, batch: ArrowArray | ArrowStream) -> Confirmation:
         """See `s3mq.Producer.send_batch`. If it is cancelled, the first rows may have been sent."""
-        for rows in _native.RecordBatches(batch):
-            await self._take_turns()
+        batches = _native.RecordBatches(batch)
+        # A stream may take any time for its next batch.
+        while rows := await asyncio.to_thread(next, batches, None):
             commit = await finish(self._inner.send_rows(rows))
         return Confirmation(commit, self._callbacks)
 
@@ -195,7 +196,9 @@ class Consumer(BaseConsumer, _Block):
         """The next message; None if none came in this time, or after `stop`."""
         if monotonic() > self._turn_ends and not await self._goes_on():
             return None
-        return self._inner.try_receive() or await finish(self._inner.receive(timeout))
+        while not (message := self._inner.try_receive()) and await finish(self._inner.receive(timeout)):
+            pass
+        return message
 
     async def poll_batch(
         self, timeout: Seconds | None = None, *, max_messages: int = MAX_BATCH_MESSAGES
@@ -203,19 +206,33 @@ class Consumer(BaseConsumer, _Block):
         """See `s3mq.Consumer.poll_batch`."""
         if not await self._goes_on():
             return None
-        return await finish(self._inner.receive_batch(timeout, max_messages))
+        while not (batch := self._inner.take_batch()) and await finish(
+            self._inner.receive_batch(timeout, max_messages)
+        ):
+            pass
+        return batch
 
-    async def batches(self, *, max_messages: int = MAX_BATCH_MESSAGES) -> AsyncIterator[Batch]:
+    def batches(self, *, max_messages: int = MAX_BATCH_MESSAGES) -> AsyncIterator[Batch]:
         """Iterates over the results of `poll_batch`, until `stop` is called."""
-        while batch := await self.poll_batch(max_messages=max_messages):
-            yield batch
-            del batch
+        return _Batches(self, max_messages)
 
     async def _goes_on(self) -> bool:
         """Lets other tasks run. If one of them closes it, this call ends like any that waits."""
         was_open = self._is_open
         await self._take_turns()
         return self._is_open or not was_open
+
+
+class _Batches(AsyncIterator[Batch]):
+    """Unlike a generator, it goes on after LostError."""
+
+    def __init__(self, consumer: Consumer, max_messages: int) -> None:
+        self._consumer, self._max_messages = consumer, max_messages
+
+    async def __anext__(self) -> Batch:
+        if batch := await self._consumer.poll_batch(max_messages=self._max_messages):
+            return batch
+        raise StopAsyncIteration
 
 
 class Subscription(Consumer):

@@ -14,6 +14,7 @@ use arrow_array::{
 use arrow_cast::{CastOptions, cast_with_options};
 use arrow_schema::{ArrowError, DataType, Schema};
 use parking_lot::Mutex;
+use pyo3::exceptions::PyKeyboardInterrupt;
 use pyo3::prelude::*;
 use pyo3::types::PyCapsule;
 use s3mq_queue::MessageBatch;
@@ -183,6 +184,10 @@ impl RecordBatches {
         py.detach(|| {
             let mut reading = self.0.lock();
             reading.next().map_err(|problem| match reading.rows {
+                // Of a Python generator's exception, Arrow's interface passes on only the text.
+                _ if problem.lines().any(|line| line.ends_with("KeyboardInterrupt")) => {
+                    PyKeyboardInterrupt::new_err(())
+                }
                 None | Some(0) => InvalidError::new_err(format!("{problem} (nothing was sent)")),
                 Some(rows) => InvalidError::new_err(format!("{problem} (the first {rows} rows were sent)")),
             })

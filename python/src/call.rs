@@ -35,8 +35,7 @@ impl<T: for<'py> IntoPyObject<'py> + Send + 'static> Value for T {}
 /// A result that becomes a Python object once the GIL is there.
 type Outcome = Box<dyn FnOnce(Python<'_>) -> PyResult<Py<PyAny>> + Send>;
 
-/// Work for one caller, who runs it by `wait` or `poll`. A result exists only in that caller's hands, so an interruption
-/// loses no message.
+/// Work for one caller, who runs it by `wait` or `poll`.
 #[pyclass(frozen, generic, module = "s3mq._native")]
 pub(crate) struct Call(Local<Mutex<Option<Work>>>);
 

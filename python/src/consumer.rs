@@ -1,16 +1,18 @@
 //! Receiving, with a subscription or without.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, OptionFuture};
+use parking_lot::Mutex;
 use pyo3::prelude::*;
 use s3mq_queue::{Error, MessageBatch, QueueConsumer, QueueSubscription, SubscriptionControl};
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
-use crate::call::{Call, Value};
+use crate::call::Call;
 use crate::errors::{ClosedError, InvalidError, exception};
 use crate::message::{Batch, Message, Position};
 use crate::options::{Argument, deadline};
@@ -53,6 +55,9 @@ pub(crate) struct Consumer(Local<Arc<Shared>>);
 struct Shared {
     /// Threads and tasks take turns at it. `None` once it is closed.
     source: tokio::sync::Mutex<Option<Source>>,
+    /// What a wait has received. The exception of a signal handler would drop its result, so Python fetches it from here.
+    messages: Mutex<VecDeque<Message>>,
+    batches: Mutex<VecDeque<Batch>>,
     control: Option<SubscriptionControl>,
     stopped: CancellationToken,
     closed: Closed,
@@ -64,8 +69,8 @@ impl Consumer {
             Source::All(_) => None,
             Source::Subscription(subscription) => Some(subscription.control()),
         };
-        let (source, (stopped, closed)) = (Some(source).into(), Default::default());
-        Self(Local::new(Arc::new(Shared { source, control, stopped, closed })))
+        let (source, (messages, batches, stopped, closed)) = (Some(source).into(), Default::default());
+        Self(Local::new(Arc::new(Shared { source, messages, batches, control, stopped, closed })))
     }
 
     fn open(&self) -> PyResult<&Arc<Shared>> {
@@ -77,11 +82,15 @@ impl Consumer {
         self.open()?.control.clone().ok_or_else(|| InvalidError::new_err("the consumer has no subscription"))
     }
 
-    /// Receives by `take`. The result is `None` once the timeout is over or the consumer is stopped.
-    fn receiving<T: Value>(
+    /// Receives by `take`. The result is false once the timeout is over or the consumer is stopped.
+    fn receiving(
         &self,
         timeout: Option<&Bound<'_, PyAny>>,
-        take: impl Fn(&mut Source, Closed) -> BoxFuture<'_, Result<T, Error>> + Copy + Send + Sync + 'static,
+        take: impl for<'a> Fn(&'a mut Source, &'a Shared) -> BoxFuture<'a, Result<(), Error>>
+        + Copy
+        + Send
+        + Sync
+        + 'static,
     ) -> PyResult<Call> {
         let (shared, deadline) = (self.open()?.clone(), deadline(timeout)?);
         Ok(Call::repeatable(move || {
@@ -89,7 +98,7 @@ impl Consumer {
             async move {
                 let taken = async {
                     let mut source = shared.source.lock().await;
-                    Some(take(source.as_mut()?, shared.closed.clone()).await)
+                    Some(take(source.as_mut()?, &shared).await)
                 };
                 // A timer takes a millisecond even if its time has come.
                 let until = async |deadline| {
@@ -99,9 +108,9 @@ impl Consumer {
                 };
                 tokio::select! {
                     biased;
-                    () = shared.stopped.cancelled() => Ok(None),
-                    taken = taken => taken.transpose().map_err(exception),
-                    Some(()) = OptionFuture::from(deadline.map(until)) => Ok(None),
+                    () = shared.stopped.cancelled() => Ok(false),
+                    taken = taken => taken.transpose().map(|taken| taken.is_some()).map_err(exception),
+                    Some(()) = OptionFuture::from(deadline.map(until)) => Ok(false),
                 }
             }
         }))
@@ -112,17 +121,35 @@ impl Consumer {
 impl Consumer {
     /// Returns `None` if it would have to wait, or is stopped.
     fn try_receive(&self) -> PyResult<Option<Message>> {
-        let (shared, _entered) = (self.open()?, runtime()?.enter());
-        let mut source = shared.source.try_lock().ok().filter(|_| !shared.stopped.is_cancelled());
+        let shared = self.open()?;
+        if shared.stopped.is_cancelled() {
+            return Ok(None);
+        }
+        let mut source = shared.source.try_lock().ok();
+        if let Some(message) = shared.messages.lock().pop_front() {
+            return Ok(Some(message));
+        }
+        let _entered = runtime()?.enter();
         let received = source.as_mut().and_then(|source| source.as_mut()?.receive().now_or_never());
         let message = received.transpose().map_err(exception)?;
         Ok(message.map(|message| Message::new(message, shared.closed.clone())))
     }
 
+    /// Waits until `try_receive` has a message.
     fn receive(&self, timeout: Option<&Bound<'_, PyAny>>) -> PyResult<Call> {
-        self.receiving(timeout, |source, closed| {
-            async { Ok(Message::new(source.receive().await?, closed)) }.boxed()
+        self.receiving(timeout, |source, shared| {
+            Box::pin(async {
+                let message = Message::new(source.receive().await?, shared.closed.clone());
+                shared.messages.lock().push_back(message);
+                Ok(())
+            })
         })
+    }
+
+    /// The batch that `receive_batch` has waited for, unless it is stopped.
+    fn take_batch(&self) -> PyResult<Option<Batch>> {
+        let shared = self.open()?;
+        Ok(shared.batches.lock().pop_front().filter(|_| !shared.stopped.is_cancelled()))
     }
 
     fn receive_batch(
@@ -134,8 +161,12 @@ impl Consumer {
         if max == 0 {
             return Err(InvalidError::new_err("max_messages must be at least 1"));
         }
-        self.receiving(timeout, move |source, closed| {
-            async move { Ok(Batch::new(source.receive_batch(max).await?, closed)) }.boxed()
+        self.receiving(timeout, move |source, shared| {
+            Box::pin(async move {
+                let batch = Batch::new(source.receive_batch(max).await?, shared.closed.clone());
+                shared.batches.lock().push_back(batch);
+                Ok(())
+            })
         })
     }
 

@@ -25,6 +25,7 @@ mod _native {
         consumer::Consumer,
         logs::{take_logs, wait_for_logs},
         message::{Batch, Message},
+        options::seconds,
         producer::{Commit, Producer},
         queue::{Queue, open_queue},
         runtime::is_forked,

@@ -41,6 +41,13 @@ impl Argument<'_, '_> {
         if self.value.is_instance_of::<PyDelta>() {
             return self.value.call_method0("total_seconds")?.extract();
         }
+        if let Ok(text) = self.value.extract::<&str>() {
+            // An age is written as the command's times are.
+            let Ok(StartAt::Age(time)) = text.parse() else {
+                return Err(self.invalid("give seconds as a number, or a time like \"500ms\" or \"7d\""));
+            };
+            return Ok(time.as_secs_f64());
+        }
         let seconds = self.value.extract().ok().filter(|_| !self.value.is_instance_of::<PyBool>());
         seconds.ok_or_else(|| self.wrong_type("seconds or a timedelta"))
     }
@@ -88,6 +95,12 @@ pub(crate) fn deadline(timeout: Option<&Bound<'_, PyAny>>) -> PyResult<Option<In
         return Ok(None);
     }
     Ok(Some(Instant::now() + timeout.duration()?))
+}
+
+/// A timeout as a number; `None` for never.
+#[pyfunction]
+pub(crate) fn seconds(timeout: Option<&Bound<'_, PyAny>>) -> PyResult<Option<f64>> {
+    Ok(deadline(timeout)?.map(|deadline| deadline.duration_since(Instant::now()).as_secs_f64()))
 }
 
 /// Sets all arguments that aren't `None`.

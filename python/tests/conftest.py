@@ -5,6 +5,7 @@ import subprocess
 import sys
 import sysconfig
 import textwrap
+import threading
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from pathlib import Path
@@ -81,6 +82,10 @@ def run(store: s3mq.testing.Store, tmp_path: Path) -> Iterator[Run]:
             process = Process(command, cwd=tmp_path, env=environment, stdin=pipe, stdout=pipe, stderr=pipe, text=True)
             stack.enter_context(process)
             stack.callback(process.kill)
+            # So that no test waits for ever for a line.
+            watchdog = threading.Timer(3 * PATIENCE, process.kill)
+            watchdog.start()
+            stack.callback(watchdog.cancel)
             return process
 
         yield start

@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+from typing import Any, cast
 
 import pytest
 from conftest import NEVER, PATIENCE, send
@@ -19,6 +20,7 @@ def test_a_task_receives_what_another_sends(store: Store) -> None:
     async def produce(queue: s3mq.aio.Queue) -> None:
         async with queue.producer(commit_interval=0, max_batch_bytes=50) as producer:
             sent = [await producer.send(str(number), key="ann") for number in range(1000)]
+            assert len((await asyncio.wait(cast(Any, sent[:500])))[0]) == 500
             await asyncio.gather(*sent)
             assert producer.committed == 1000
 

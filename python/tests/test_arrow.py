@@ -56,6 +56,10 @@ def test_what_is_no_batch_of_messages_is_refused(queue: s3mq.Queue) -> None:
         yield pa.record_batch({"data": ["sent"]})
         raise OSError("the source broke")
 
+    def interrupted() -> Iterator[Any]:
+        yield from ()
+        raise KeyboardInterrupt
+
     wrong = [
         (pa.table({"value": ["a"]}), "`value` would be lost"),
         (pa.table([["a"], ["b"]], ["data", "data"]), "`data` would be lost"),
@@ -73,6 +77,8 @@ def test_what_is_no_batch_of_messages_is_refused(queue: s3mq.Queue) -> None:
         for batch, words in wrong:
             with pytest.raises(s3mq.InvalidError, match=words):
                 producer.send_batch(batch)
+        with pytest.raises(KeyboardInterrupt):
+            producer.send_batch(pa.RecordBatchReader.from_batches(pa.schema({"data": pa.string()}), interrupted()))
         with pytest.raises(TypeError, match="not list"):
             producer.send_batch([b"a"])  # type: ignore[arg-type]
     assert producer.committed == 1

@@ -40,12 +40,12 @@ def test_the_snippets_run(page: str, python: Run, store: Store) -> None:
 
 
 def test_the_service_bills_each_order_and_ends_on_a_signal(run: Run, store: Store, queue: s3mq.Queue) -> None:
-    send(queue, '{"count": 2, "cents": 150}', "no order", '{"count": 1, "cents": 5}')
+    send(queue, '{"count": 2, "cents": 150}', '{"count": 1e999, "cents": 1}', '{"count": 1, "cents": 5}')
     service = run(sys.executable, ROOT / "examples/service.py", "orders", "invoices")
     with store.queue("invoices").consumer() as invoices, queue.dead_letters().consumer() as dead_letters:
         billed = [json.loads(receive(invoices).data) for _ in range(2)]
         assert billed == [{"id": "1-0-0", "cents": 300}, {"id": "1-0-2", "cents": 5}]
-        assert receive(dead_letters).data == b"no order"
+        assert b"1e999" in receive(dead_letters).data
     service.terminate()
     code, _, complaints = end(service)
     assert code == 0 and queue.statistics("billing").backlog == 0, complaints

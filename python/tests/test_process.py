@@ -79,6 +79,46 @@ def test_a_signal_handler_may_close_what_the_main_thread_waits_for(python: Run) 
     assert end(process) == (0, "[]\n", "")
 
 
+def test_an_exception_of_a_signal_handler_skips_no_message(python: Run) -> None:
+    process = python("""
+        import os, threading, s3mq
+        queue = s3mq.Queue("orders")
+
+        def interrupt_and_send():
+            os.kill(os.getpid(), signal.SIGINT)
+            producer.send("a")
+
+        with queue.producer(commit_interval=0) as producer, queue.consumer(poll_interval=0.002) as consumer:
+            for poll in 3 * [consumer.poll, consumer.poll_batch]:
+                try:
+                    threading.Timer(0.01, interrupt_and_send).start()
+                    poll()
+                except KeyboardInterrupt:
+                    print(poll(120) is not None)
+    """)
+    assert end(process) == (0, 6 * "True\n", "")
+
+
+def test_forked_workers_of_multiprocessing_commit_what_they_leave_open(python: Run, queue: s3mq.Queue) -> None:
+    process = python("""
+        import multiprocessing, threading, s3mq
+        s3mq._base.EXIT_SECONDS = 120
+
+        def work(is_in_thread):
+            global producer
+            producer = s3mq.Queue("orders").producer(commit_interval=3600)
+            threading.Timer(0.2, producer.send, ["b"]).start() if is_in_thread else producer.send("a")
+
+        for is_in_thread in (False, True):
+            (worker := multiprocessing.get_context("fork").Process(target=work, args=[is_in_thread])).start()
+            worker.join()
+    """)
+    code, _, complaints = end(process)
+    assert code == 0 and complaints.count("UnclosedWarning") == 2, complaints
+    with queue.consumer() as consumer:
+        assert [receive(consumer).data for _ in range(2)] == [b"a", b"b"]
+
+
 def test_the_lease_is_renewed_while_a_handler_holds_the_gil(python: Run, queue: s3mq.Queue) -> None:
     send(queue, "a")
     process = python("""
@@ -139,6 +179,6 @@ def test_the_exit_closes_what_is_open_beside_threads_that_wait(python: Run, queu
         producer.send("b")
     """)
     code, _, complaints = end(process)
-    assert code == 0 and "a producer was dropped with 1 messages" in complaints and "panic" not in complaints
+    assert code == 0 and "a producer was dropped with uncommitted messages" in complaints and "panic" not in complaints
     with queue.subscribe("billing") as billing:
         assert receive(billing).data == b"b"

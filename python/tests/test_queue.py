@@ -1,5 +1,6 @@
 """Sending and receiving from threads."""
 
+import asyncio
 import inspect
 import logging
 import threading
@@ -14,6 +15,7 @@ from conftest import NEVER, PATIENCE, receive, rule, send
 
 import s3mq
 import s3mq.aio
+from s3mq import _native
 from s3mq._types import SubscriptionType
 from s3mq.testing import Store
 
@@ -86,7 +88,7 @@ def test_an_exception_in_the_block_acknowledges_nothing_more(queue: s3mq.Queue, 
 
 def test_a_subscription_is_flushed_moved_and_deleted(queue: s3mq.Queue) -> None:
     send(queue, "a", "b")
-    with queue.subscribe("billing") as billing:
+    with queue.subscribe("billing", lease="15s") as billing:
         receive(billing).ack()
         billing.flush()
         assert billing.statistics().acknowledged_until == (1, 0, 1)
@@ -133,7 +135,7 @@ def test_a_start_is_a_word_a_version_a_time_or_an_age(queue: s3mq.Queue, caplog:
 
 
 @pytest.mark.parametrize("store", [rule("action = 'status'\nstatus = 404", "*/batches/*", "GET")], indirect=True)
-def test_a_loss_is_raised_and_the_iteration_goes_on(queue: s3mq.Queue) -> None:
+def test_a_loss_is_raised_and_the_iteration_goes_on(store: Store, queue: s3mq.Queue) -> None:
     with queue.producer(group_commit=True) as producer:
         producer.send("lost")
     send(queue, "kept")
@@ -141,6 +143,14 @@ def test_a_loss_is_raised_and_the_iteration_goes_on(queue: s3mq.Queue) -> None:
         with pytest.raises(s3mq.LostError):
             next(billing)
         assert next(billing).data == b"kept"
+
+    async def in_batches() -> None:
+        async with (await s3mq.aio.Queue.open(store.url("orders"), store.storage_options)).consumer() as consumer:
+            with pytest.raises(s3mq.LostError):
+                await anext(batches := consumer.batches())
+            assert (await anext(batches)).data == [b"kept"]
+
+    asyncio.run(in_batches())
 
 
 def test_threads_share_a_producer_and_a_subscription(queue: s3mq.Queue) -> None:
@@ -174,17 +184,28 @@ def test_a_waiting_consumer_lets_others_flush_and_stop_it(queue: s3mq.Queue) -> 
         next(billing)
 
 
+def test_a_timeout_ends_the_wait_for_a_callback(queue: s3mq.Queue) -> None:
+    producer, released = queue.producer(), threading.Event()
+    producer.send("a").add_done_callback(lambda _: released.wait())
+    producer.flush()
+    with pytest.raises(TimeoutError):
+        producer.close(timeout=1)
+    released.set()
+    producer.close()
+
+
 def test_a_dropped_producer_warns_and_commits(queue: s3mq.Queue) -> None:
     queue.producer().flush()
-    with pytest.warns(s3mq.UnclosedWarning, match="1 messages"):
+    with pytest.warns(s3mq.UnclosedWarning, match=r"uncommitted messages \(1\)"):
         confirmation = queue.producer(commit_interval=NEVER).send("a")
     confirmation.result(PATIENCE)
+    _native.closed_all().wait(PATIENCE)  # While the store is there.
 
 
 WRONG: list[tuple[str, dict[str, Any], type[Exception]]] = [
     ("producer", {"commit_interval": -1}, s3mq.InvalidError),
     ("producer", {"commit_interval": float("nan")}, s3mq.InvalidError),
-    ("producer", {"commit_interval": "500ms"}, TypeError),
+    ("producer", {"commit_interval": "500"}, s3mq.InvalidError),
     ("producer", {"commit_intervall": 1}, TypeError),
     ("producer", {"retention": 1}, s3mq.InvalidError),
     ("producer", {"group_commit": "no"}, TypeError),
