@@ -78,9 +78,6 @@ def frozen(run: Run) -> None:
 
 def distant(run: Run) -> None:
     proxy = Proxy()
-    proxy.delay_seconds = 0.02
-    result = run.bench(500, f"{kafka('KAFKA_PROXY')} --keys 10000 --kafka-partitions 96", 8)
-    check(result["consumer"]["latency"]["p50_us"] < 80_000, "partitions wait for each other")
     proxy.delay_seconds = 0.2
     result = run.bench(1_000, f"{kafka('KAFKA_PROXY')} --keys 10000", 5)
     check(

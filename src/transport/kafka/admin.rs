@@ -115,18 +115,26 @@ impl Probe {
             let brokers = metadata.brokers().iter();
             Ok(brokers.map(|one| (one.id(), one.host().to_owned(), one.port() as u16)).collect::<Vec<_>>())
         });
-        Ok(join_all(brokers.await?.into_iter().map(|(id, host, port)| async move {
+        let brokers = brokers.await.map_err(|failure| self.unreachable_broker().unwrap_or(failure))?;
+        Ok(join_all(brokers.into_iter().map(|(id, host, port)| async move {
             let why = match timeout(2 * ATTEMPT, TcpStream::connect((host.as_str(), port))).await {
                 Ok(Ok(_)) => return Ok(id),
                 Ok(Err(error)) => error.to_string(),
                 Err(_) => "no answer".to_owned(),
             };
-            Err(Failure::runtime(format!(
-                "broker {id} advertises {host}:{port}, which can't be reached from here: {why}; open the way \
-                 there, or correct its advertised.listeners"
-            )))
+            Err(unreachable(id, &format!("{host}:{port}"), &why))
         }))
         .await)
+    }
+
+    /// The client leaves the bootstrap address as soon as it knows the brokers, which may be before our first question.
+    /// Then only its error, `HOST:PORT/ID: why`, has the address that a broker advertises.
+    fn unreachable_broker(&self) -> Option<Failure> {
+        let (_, error) = lock(&self.client.context().0).clone().filter(|(code, _)| !is_refusal(*code))?;
+        let (broker, why) = error.split_once(": ")?;
+        let (address, id) = broker.rsplit("://").next()?.rsplit_once('/')?;
+        let id = id.parse().ok().filter(|_| !self.bootstrap.contains(address))?;
+        Some(unreachable(id, address, why))
     }
 
     /// Waits for a topic that is unknown, since a new one takes a moment to reach every broker.
@@ -178,6 +186,13 @@ impl Probe {
         })
         .await
     }
+}
+
+fn unreachable(broker: i32, address: &str, why: &str) -> Failure {
+    Failure::runtime(format!(
+        "broker {broker} advertises {address}, which can't be reached from here: {why}; open the way there, or correct \
+         its advertised.listeners"
+    ))
 }
 
 /// One blocking attempt at [`Probe::offsets`].
