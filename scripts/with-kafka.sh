@@ -90,7 +90,7 @@ END
 
 cat > "$dir/java" << END
 #!/bin/sh
-exec java -cp "$jars/*${CLASSPATH:+:$CLASSPATH}" -Dorg.slf4j.simpleLogger.defaultLogLevel=warn "\$@"
+exec java -cp "$jars/*\${CLASSPATH:+:\$CLASSPATH}" -Dorg.slf4j.simpleLogger.defaultLogLevel=warn "\$@"
 END
 # With the heap and the collector of Kafka's own start script. In a process group of its own, so that the command can still
 # clean up after Ctrl-C.
