@@ -152,15 +152,20 @@ impl KafkaLimits {
         }
     }
 
-    /// The client's limit, in words. Under a quota, any client has to keep messages.
+    /// The client's limit, in words.
     pub(crate) fn of_client(&self) -> Option<String> {
-        (self.held_back_ms > 0 && self.throttled_ms == 0).then(|| {
-            format!(
-                "s3mq's client, librdkafka, held messages back for {} ms; measure with --kafka-config \
-                 enable.idempotence=false too",
-                self.held_back_ms
-            )
+        let ms = self.held_back_ms;
+        (ms > 0).then(|| {
+            format!("s3mq's client, librdkafka, held messages back for {ms} ms (docs/kafka.md#limits)")
         })
+    }
+
+    /// Both limits, in words.
+    pub(crate) fn in_words(&self) -> Option<String> {
+        self.of_client()
+            .into_iter()
+            .chain(self.quota())
+            .reduce(|client, quota| format!("{client}, and {quota}"))
     }
 
     /// The quota, in words.

@@ -66,6 +66,7 @@ fn the_transactions_and_settings_of_a_topics_owner_stop_no_run() {
     let bench = kafka(&format!("bench --kafka-topic {topic} {in_bursts} --seconds-to-stream 1")).run();
     assert_eq!(account(&document(bench.exits(0), 1000)["result"]["consumer"]), [1000, 0, 0, 0]);
     bench.check(bench.stderr.contains("with Kafka's compression.type=zstd"), "no warning of the padding");
+    bench.check(!bench.stderr.contains("statistics"), "the client's limit can't be watched");
 
     // Before the Delta side takes its time.
     let both =

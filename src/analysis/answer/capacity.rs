@@ -18,9 +18,10 @@ impl Answer {
                 Some("the search ended before a higher rate was decided")
             }
             None => Some("no higher rate was tried"),
-            Some(step) if !step.kafka_limits.is_empty() => {
+            Some(step) if super::transports::is_excused(step, question) => {
                 Some("beyond it, a quota or s3mq's client may be the limit")
             }
+            Some(step) if step.kafka_limits.of_client().is_some() => None,
             Some(step) => step.verdict.harness_bound.then_some("beyond it, this machine may be the limit"),
         };
         let bound = if open.is_some() { "at least " } else { "" };

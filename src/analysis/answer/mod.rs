@@ -160,25 +160,25 @@ impl Answer {
         let reason =
             reason.filter(|_| step.verdict.harness_bound && step.verdict.outcome == Outcome::Sustained);
         let durability = question.kafka.as_ref().map(|kafka| format!("Durability: {}.", kafka.durability));
-        let machine = match step.kafka_limits.quota().or(step.kafka_limits.of_client()) {
-            // Otherwise the reason for the failure has it.
-            Some(limit) => {
-                question.is_met(step).then(|| format!("Not all of the latency is the cluster's: {limit}."))
-            }
-            None => reason.map(|reason| format!("This machine may have added to the latency: {reason}.")),
-        };
+        let reason = reason.filter(|reason| Some(*reason) != step.kafka_limits.of_client().as_ref());
+        let machine = reason.map(|reason| format!("This machine may have added to the latency: {reason}."));
+        // The reason for such a failure names the limit.
+        let is_excused = transports::is_excused(step, question);
+        let limit = step.kafka_limits.in_words().filter(|_| !is_excused);
+        let limit = limit.map(|limit| format!("Not all of the latency is the cluster's: {limit}."));
         let broker =
             question.broker_usd.filter(|&usd| question.is_met(step) && usd < step.cost.usd_per_month());
         let broker = broker.map(|_| format!("At this rate, the broker is cheaper than {}.", question.prices));
         Self {
             headline,
-            is_good: Some(question.is_met(step)),
+            is_good: (!is_excused).then(|| question.is_met(step)),
             rate: step.rate,
             figures: KeyFigure::all(step, question),
             remarks: question
                 .doubts(step)
                 .into_iter()
                 .chain(machine)
+                .chain(limit)
                 .chain(broker)
                 .chain(durability)
                 .collect(),

@@ -63,7 +63,7 @@ pub(super) fn verdict(step: &StepReport, question: &Question) -> String {
 
 /// Why a rate fails, and whether this machine or throttling by the store may be the cause.
 pub(super) fn why(step: &StepReport, question: &Question) -> String {
-    let limit = step.kafka_limits.quota().or(step.kafka_limits.of_client());
+    let limit = step.kafka_limits.in_words().filter(|_| super::transports::is_excused(step, question));
     let reason = match step.verdict.outcome {
         Outcome::Sustained if limit.is_none() => return unmet(&question.objective, step).unwrap_or_default(),
         Outcome::Sustained => unmet(&question.objective, step).unwrap_or_default(),

@@ -31,8 +31,8 @@ impl Side<'_> {
     }
 
     /// A limit in words, which is only a lower bound unless the transport itself failed at the `next` rate.
-    fn up_to((rate, next): (Option<Rate>, Option<&StepReport>)) -> Option<String> {
-        let bound = if next.is_none_or(is_held_back) { "at least " } else { "" };
+    fn up_to(&self, (rate, next): (Option<Rate>, Option<&StepReport>)) -> Option<String> {
+        let bound = if next.is_none_or(|next| is_held_back(next, self.question)) { "at least " } else { "" };
         Some(format!("{bound}{}", rate?.grouped()))
     }
 
@@ -60,9 +60,28 @@ impl Side<'_> {
     }
 }
 
-/// Whether s3mq, its machine or a quota may have made a rate's figures worse than the transport is.
-fn is_held_back(step: &StepReport) -> bool {
-    step.verdict.harness_bound || !step.kafka_limits.is_empty()
+/// Whether a rate fails, and might not without a limit of Kafka's client or a quota.
+pub(super) fn is_excused(step: &StepReport, question: &Question) -> bool {
+    let limits = step.kafka_limits;
+    if limits.is_empty() || question.is_met(step) || step.verdict.outcome == Outcome::Lossy {
+        return false;
+    }
+    // A wait may be above the usual one, and those of a quota add up.
+    let added_us = if limits.throttled_ms > 0 { u64::MAX } else { 2_000 * limits.held_back_ms };
+    let mut without = step.clone();
+    for percentile in &mut without.consumer.percentiles {
+        percentile.us = percentile.us.saturating_sub(added_us);
+    }
+    if let Some(latency) = &mut without.consumer.latency {
+        (latency.max_us, latency.mean_us) =
+            (latency.max_us.saturating_sub(added_us), latency.mean_us - added_us as f64);
+    }
+    step.verdict.outcome != Outcome::Sustained || question.is_met(&without)
+}
+
+/// Whether a rate may fail because of s3mq, its machine or a quota, and not because of the transport.
+fn is_held_back(step: &StepReport, question: &Question) -> bool {
+    is_excused(step, question) || (step.verdict.harness_bound && step.kafka_limits.of_client().is_none())
 }
 
 impl Answer {
@@ -85,9 +104,9 @@ fn compared(s3: &Side, kafka: &Side) -> Option<Answer> {
     let rate = *common.iter().rfind(|&&rate| Some(rate) <= limit).or(common.first())?;
     let objective = &s3.question.objective;
     let interval = interval_name(s3.question.commit_interval());
-    let is_kafka_open =
-        missed_by_kafka.is_some_and(|step| is_held_back(step) && step.verdict.outcome != Outcome::Lossy);
-    let (headline, is_good) = match (Side::up_to(s3.met()), Side::up_to(kafka.met())) {
+    let is_kafka_open = missed_by_kafka
+        .is_some_and(|step| is_held_back(step, kafka.question) && step.verdict.outcome != Outcome::Lossy);
+    let (headline, is_good) = match (s3.up_to(s3.met()), kafka.up_to(kafka.met())) {
         (None, _) if missed.is_some_and(|step| is_open(objective, step)) => {
             ("The hosts' clocks leave it open whether S3 is enough.".to_owned(), None)
         }
@@ -137,15 +156,16 @@ fn compared(s3: &Side, kafka: &Side) -> Option<Answer> {
         );
         let Some(step) = side.at(rate) else { continue };
         remarks.extend(question.doubts(step).map(|doubts| format!("{name}: {doubts}")));
-        let machine = step.verdict.reasons.last().filter(|_| step.verdict.harness_bound);
-        remarks.extend(match step.kafka_limits.quota().or(step.kafka_limits.of_client()) {
-            // The reason for its failure has said it.
-            Some(_) if side.met().1.is_some_and(|missed| missed.rate == rate) => None,
-            Some(limit) => Some(format!("{name}: not all of the latency is the cluster's: {limit}.")),
-            None => {
-                machine.map(|reason| format!("{name}: this machine may have added to the latency: {reason}."))
-            }
-        });
+        // Otherwise the reason for the failure has it.
+        let limit = step.kafka_limits.in_words().filter(|_| !is_excused(step, question));
+        remarks
+            .extend(limit.map(|limit| format!("{name}: not all of the latency is the cluster's: {limit}.")));
+        let is_of_machine = |reason: &&String| Some(*reason) != step.kafka_limits.of_client().as_ref();
+        let machine =
+            step.verdict.reasons.last().filter(|_| step.verdict.harness_bound).filter(is_of_machine);
+        remarks.extend(
+            machine.map(|reason| format!("{name}: this machine may have added to the latency: {reason}.")),
+        );
     }
     let advice = if of_s3.is_none() { "; s3mq tune tries others" } else { "" };
     remarks.push(format!(
@@ -210,7 +230,7 @@ mod tests {
         use crate::model::kafka::KafkaLimits;
         for (limits, cause) in [
             (KafkaLimits { held_back_ms: 200, throttled_ms: 0 }, "librdkafka, held messages back for 200 ms"),
-            (KafkaLimits { held_back_ms: 200, throttled_ms: 900 }, "a quota throttled s3mq for up to 900 ms"),
+            (KafkaLimits { held_back_ms: 0, throttled_ms: 900 }, "a quota throttled s3mq for up to 900 ms"),
         ] {
             for (objective, outcome, headline) in [
                 (
@@ -232,6 +252,27 @@ mod tests {
                 assert!(answer.headline.contains(headline), "{answer}");
                 assert!(answer.remarks.iter().any(|remark| remark.contains(cause)), "{answer}");
             }
+        }
+    }
+
+    #[test]
+    fn a_limit_excuses_only_a_latency_that_it_can_explain() {
+        let mut latencies = crate::measure::Latencies::default();
+        latencies.record(900_000, 1);
+        for (objective, held_back_ms, throttled_ms, excuses) in [
+            ("max<800ms", 200, 0, true),
+            ("max<800ms", 6, 0, false),
+            ("max<10ms", 0, 50, true),
+            ("lost=1", 200, 50, false),
+        ] {
+            let mut step = nothing_measured();
+            (step.verdict.outcome, step.consumer.latency) = (Outcome::Sustained, latencies.summary());
+            (step.kafka_limits.held_back_ms, step.kafka_limits.throttled_ms) = (held_back_ms, throttled_ms);
+            let question = &Question { objective: vec![objective.parse().unwrap()], ..Question::default() };
+            assert_eq!(is_excused(&step, question), excuses, "{objective}");
+            let answer = Answer::of_sweep(&[&step], question).unwrap();
+            assert_eq!(answer.is_good, (!excuses).then_some(false), "{answer}");
+            assert!(answer.to_string().contains(&step.kafka_limits.in_words().unwrap()), "{answer}");
         }
     }
 

@@ -11,19 +11,21 @@ use serde::Deserialize;
 
 use super::client::lock;
 use super::settings::Settings;
-use crate::model::kafka::KafkaLimits;
+use crate::model::kafka::{BATCH_SIZES, KafkaLimits};
 
 /// A wait counts if it adds this share to the linger and the round trip, and at least so many microseconds.
 const SHARE: f64 = 0.25;
 const LEAST_US: f64 = 5_000.0;
 /// Half of the shortest time between two reports.
 const BUSY_US: f64 = 250_000.0;
+/// The five batches that the Java client has under way at most. If a request is larger, that client would wait too.
+const FULL_BYTES: u64 = 5 * BATCH_SIZES[1] as u64;
 
 /// The configuration of so many `clients` that report statistics. Each report lists all `partitions`, so that large ones
 /// come less often.
 pub(super) fn watched(settings: &Settings, clients: usize, partitions: usize) -> ClientConfig {
     let mut config = settings.config();
-    config.set("statistics.interval.ms", (clients * partitions / 2).clamp(500, 5_000).to_string());
+    config.set("statistics.interval.ms", (clients * partitions / 2).clamp(500, 2_000).to_string());
     config
 }
 
@@ -43,6 +45,8 @@ struct Broker {
     rtt: Window,
     /// In milliseconds.
     throttle: Window,
+    /// Since the client began.
+    txbytes: u64,
 }
 
 /// The values since the last report.
@@ -75,13 +79,14 @@ struct Connection {
     /// Those in which the client held messages back, and the sum of these times.
     held: u64,
     held_us: f64,
+    sent_bytes: u64,
     throttled_ms: u64,
 }
 
 impl Connection {
-    /// Most reports must show a wait: connecting and an outage hold messages back in any client.
+    /// Most reports must show a wait: connecting, an outage and a quota hold messages back in any client.
     fn limits(&self) -> KafkaLimits {
-        let is_usual = self.held > 1 && 2 * self.held > self.reports;
+        let is_usual = self.held > 1 && 2 * self.held > self.reports && self.throttled_ms == 0;
         let held_back_ms = if is_usual { (self.held_us / self.held as f64 / 1e3).round() as u64 } else { 0 };
         KafkaLimits { held_back_ms, throttled_ms: self.throttled_ms }
     }
@@ -98,9 +103,10 @@ impl Watch {
             Err(error) => return tracing::warn!("cannot read librdkafka's statistics: {error}"),
         };
         let mut connections = lock(&self.connections);
-        for (name, Broker { int_latency, outbuf_latency, rtt, throttle }) in brokers {
+        for (name, Broker { int_latency, outbuf_latency, rtt, throttle, txbytes }) in brokers {
             let connection = connections.entry(name).or_default();
             connection.throttled_ms = connection.throttled_ms.max(throttle.max);
+            let bytes = txbytes.saturating_sub(std::mem::replace(&mut connection.sent_bytes, txbytes));
             if int_latency.cnt == 0 {
                 continue;
             }
@@ -108,7 +114,10 @@ impl Watch {
             let held_us = int_latency.high() + outbuf_latency.high() - self.linger_us;
             // The limit makes messages wait for answers. With no request under way, they wait for a connection or a leader.
             let was_busy = rtt.cnt as f64 * rtt.avg >= held_us.min(BUSY_US);
-            if was_busy && held_us > LEAST_US.max(SHARE * (self.linger_us + rtt.avg)) {
+            if was_busy
+                && bytes < rtt.cnt * FULL_BYTES
+                && held_us > LEAST_US.max(SHARE * (self.linger_us + rtt.avg))
+            {
                 connection.held += 1;
                 connection.held_us += held_us;
             }
@@ -130,11 +139,15 @@ mod tests {
 
     /// With a linger of 5 ms, after reports of the wait in the client, the round trip and the throttling, in milliseconds.
     fn limits(reports: &[(u64, u64, u64)]) -> (u64, u64) {
+        with_requests_of(1_000, reports)
+    }
+
+    fn with_requests_of(bytes: u64, reports: &[(u64, u64, u64)]) -> (u64, u64) {
         let watch = Watch { linger_us: 5e3, ..Watch::default() };
         let window = |value: u64| json!({ "cnt": 9, "avg": value, "max": value, "p99": value });
-        for &(wait, trip, throttle) in reports {
+        for (number, &(wait, trip, throttle)) in (1..).zip(reports) {
             let broker = json!({ "int_latency": window(wait * 1_000), "outbuf_latency": window(0),
-                                 "rtt": window(trip * 1_000), "throttle": window(throttle) });
+                                 "rtt": window(trip * 1_000), "throttle": window(throttle), "txbytes": number * 9 * bytes });
             watch.take(json!({ "brokers": { "one": broker } }).to_string().as_bytes());
         }
         (watch.limits().held_back_ms, watch.limits().throttled_ms)
@@ -148,6 +161,8 @@ mod tests {
         assert_eq!(limits(&[(500, 1, 0), (9_000, 1, 0)]), (0, 0), "connecting, and a crash");
         assert_eq!(limits(&[(900, 200, 0), (5, 1, 0), (900, 200, 0), (5, 1, 0)]), (0, 0), "two pauses");
         assert_eq!(limits(&[(9_005, 200, 0); 3]), (9_000, 0), "a backlog");
+        assert_eq!(with_requests_of(500_000, &[(9_005, 200, 0); 3]), (0, 0), "an overloaded broker");
+        assert_eq!(limits(&[(205, 200, 90); 3]), (0, 90));
         assert_eq!(limits(&[(5, 1, 0), (5, 1, 700), (5, 1, 0)]), (0, 700));
     }
 }

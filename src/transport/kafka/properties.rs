@@ -67,13 +67,16 @@ pub(super) fn of_file(path: &Path) -> Result<Vec<Entry>, Failure> {
             continue;
         }
         let mut line = line.to_owned();
-        // To kcat, a backslash is part of a password. Java's tools write the two escapes that it knows.
-        let is_password = line.split('=').next().is_some_and(|key| key.contains("password"));
-        while !is_password && line.ends_with('\\') {
+        // Another line that ends in a backslash could draw a password into a value that results show.
+        while line.starts_with("sasl.jaas.config") && line.ends_with('\\') {
             line.pop();
             line.extend(lines.next().map(|(_, next)| next));
         }
-        let property = line.replace("\\:", ":").replace("\\=", "=").as_str().into();
+        // Java's tools write these escapes, but none of librdkafka's passwords.
+        if !line.split('=').next().is_some_and(|key| key.contains("password")) {
+            line = line.replace("\\:", ":").replace("\\=", "=");
+        }
+        let property = line.as_str().into();
         let translated = translate(&property, &format!("{file}: line {number}"))?;
         entries.extend(translated.into_iter().filter(|entry| !is_of_serialization(&entry.key)));
     }
@@ -217,7 +220,7 @@ mod tests {
             ),
             (format!("{scram} required \\\n  password = \"a\\\"; b\" \\\n  username=ann;"), "a\"; b"),
             (format!("! comment\n{PLAIN} username\\=\"ann\" password\\=\"username\";"), "username"),
-            ("sasl.mechanisms=PLAIN\nsasl.password=a\\b\\\nsasl.username=ann".to_owned(), "a\\b\\"),
+            ("sasl.mechanisms=PLAIN\nsasl.password=a\\:b\\\nsasl.username=ann".to_owned(), "a\\:b\\"),
         ] {
             let text = format!("{HEAD}{text}\nssl.endpoint.identification.algorithm=\n");
             let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));

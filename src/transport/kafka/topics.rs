@@ -20,7 +20,7 @@ use crate::model::config::{ConsumerArgs, RunArgs, defaults};
 use crate::model::kafka::KafkaInfo;
 use crate::model::result::RunInfo;
 use crate::model::units::Rate;
-use crate::output::console::warn;
+use crate::output::console::{say, warn};
 use crate::transport::{Batch, Received, Receiver, Sender, Transport};
 use s3mq_clock::Anchor;
 
@@ -79,6 +79,11 @@ impl Topics {
                 .create_topic(&topic, &info, true)
                 .await
                 .map_err(|refusal| cannot_create(&topic, refusal))?;
+        }
+        if configuration.is_empty() && cluster.settings.get("batch.size").is_empty() {
+            say(
+                "the topic's max.message.bytes can't be read, so batches are small; for high rates, give --kafka-config batch.size",
+            );
         }
         let (unused, of_rates) = Default::default();
         Ok(Self { info, compression, settings, probe, admin, existing, unused, of_rates })
