@@ -58,6 +58,7 @@ public class JavaClient {
                     var consumer = new KafkaConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
                 // As in a bench, an empty record goes through each partition before the schedule begins.
                 var all = IntStream.range(0, partitions).mapToObj(number -> new TopicPartition(topic, number)).toList();
+                consumer.endOffsets(all); // Waits for the leaders.
                 all.forEach(one -> producer.send(new ProducerRecord<>(topic, one.partition(), null, null)));
                 producer.flush();
                 consumer.assign(all);
