@@ -21,7 +21,7 @@ BENCH = (
     f"--producers {PRODUCERS} --consumers {CONSUMERS} --subscription billing --subscription-type key_shared --keys 64 "
     "--message-size 400B --commit-interval 500ms"
 )
-SLOW_STORE = "[[rule]]\nmethod = 'PUT'\nkey = '*.parquet'\naction = 'bandwidth'\nbytes_per_second = 30_000_000\n"
+SLOW_STORE = "[[rule]]\nmethod = 'PUT'\nkey = '*.parquet'\naction = 'bandwidth'\nbytes_per_second = 50_000_000\n"
 
 
 @cache
@@ -136,10 +136,10 @@ def clean(run: Run, *topics: str) -> None:
 
 
 def memory(run: Run) -> dict[str, float]:
-    """Peak megabytes. The fewer messages are already more than a producer or a consumer may hold."""
+    """Peak megabytes. The fewer messages must fill all buffers: a consumer holds 64 MiB of files, and as much decoded."""
     (faults := run.scratch / "slow.toml").write_text(SLOW_STORE)
     peaks = {}
-    for name, count in (("few", run["messages"] // 2), ("many", 5 * run["messages"])):
+    for name, count in (("few", run["messages"]), ("many", 10 * run["messages"])):
         with run.serve(f"--faults {faults} --data-dir {run.scratch / name}"):
             for side, *more in (["send"], ["iterate", "1000"]):
                 with role(run, "slow", side, count, *more) as process:
@@ -189,11 +189,11 @@ def rows(document: Json) -> Iterator[list[str]]:
             rates = [f"{round(of[name], -3):,.0f}" for name in (ours, theirs)]
             wanted = goal("as many" if share == 1 else f"{share} times", of[ours] >= share * of[theirs])
             yield [f"{work}, messages/s", rates[0], f"{other}: {rates[1]}", wanted]
-    for work, side in (("a store that takes 30 MB/s", "send"), ("a handler that pauses", "iterate")):
+    for work, side in (("a store that takes 50 MB/s", "send"), ("a handler that pauses", "iterate")):
         if f"{side}_few_mb" in of:
             few, many = of[f"{side}_few_mb"], of[f"{side}_many_mb"]
             wanted = goal("within 20 %", many <= 1.2 * few)
-            yield [f"peak MB, {5 * count:,} messages, {work}", f"{many:.0f}", f"a tenth of them: {few:.0f}", wanted]
+            yield [f"peak MB, {10 * count:,} messages, {work}", f"{many:.0f}", f"a tenth of them: {few:.0f}", wanted]
 
 
 def render(document: Json) -> list[str]:
