@@ -228,7 +228,8 @@ impl Chart {
             Some((frame.x_of(self.places[place].at)?, frame.y_of(low)?, top, high.is_none()))
         };
         let bars: Vec<_> = (0..self.places.len()).filter_map(bar).collect();
-        let around = bars.iter().map(|bar| (bar.0, bar.1)).chain(bars.iter().rev().map(|bar| (bar.0, bar.2)));
+        let tops = bars.iter().rev().map(|&(x, _, top, is_open)| (x, if is_open { 0.0 } else { top }));
+        let around = bars.iter().map(|bar| (bar.0, bar.1)).chain(tops);
         let points: String = around.map(|(x, y)| format!("{x:.2},{y:.1} ")).collect();
         html! { g class={ "band c" (line.colour) } {
             svg viewBox="0 0 100 100" preserveAspectRatio="none" { polygon points=(points) {} }
