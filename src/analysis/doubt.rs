@@ -31,9 +31,9 @@ pub(super) fn undecided(objective: &[Assertion], step: &StepReport) -> Vec<Strin
         let bounds = step.bounds(one.bounded_percentile()?)?;
         let state = if one.failure(step).is_none() { "met" } else { "missed" };
         Some(format!(
-            "{one} is not yet decided: it is {state} as measured, but the true p{} is {}",
+            "{one} is not yet decided: it is {state} as measured, but the true p{} may be {}",
             bounds.percentile,
-            interval_in_words(bounds)
+            if bounds.low_us == 0 { "anything".to_owned() } else { interval_in_words(bounds) }
         ))
     };
     objective.iter().filter(|one| is_open && one.is_undecided(step)).filter_map(in_words).collect()

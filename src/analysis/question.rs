@@ -87,7 +87,7 @@ impl Question {
         }));
         let has_advice =
             !doubts.is_empty() && self.may_run_auto && self.can_be_decided(step, MAX_UNTIL_DECIDED);
-        let advice = if has_advice { " `s3mq bench --duration auto` runs until it is decided." } else { "" };
+        let advice = if has_advice { " `s3mq bench --duration auto` runs until it can tell." } else { "" };
         let asked =
             self.percentiles(step).into_iter().chain([99.0]).filter_map(|percentile| step.bounds(percentile));
         let open = asked

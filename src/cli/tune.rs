@@ -36,7 +36,7 @@ pub(super) struct Args {
     )]
     commit_intervals: Vec<CommitInterval>,
 
-    /// Time limit of each run that confirms an interval. None is run unless this is longer than --seconds-to-stream
+    /// Time limit of each run that confirms an interval. None is run if this is too short to decide
     #[arg(long, value_name = "SECONDS", default_value = "10m")]
     max_seconds: Seconds,
 

@@ -58,8 +58,8 @@ fn objective_cell(question: &Question, step: &StepReport) -> String {
         _ if !question.objective.iter().any(|one| one.applies_to(Some(step.rate))) => "",
         Decision::Met => "met",
         Decision::Missed => "not met",
-        Decision::Undecided if question.is_met(step) => "met, undecided",
-        Decision::Undecided => "not met, undecided",
+        Decision::Undecided if question.is_met(step) => "met so far",
+        Decision::Undecided => "not met so far",
     };
     cell.to_owned()
 }

@@ -18,6 +18,10 @@ impl Answer {
         let (met, rest) = steps.split_at(steps.iter().take_while(|step| question.is_met(step)).count());
         let step = met.last().or(rest.first())?;
         let mut answer = Self::about(step, question, format!("{}.", verdict(step, question)));
+        if !question.objective.is_empty() && decision(&question.objective, step) == Decision::Undecided {
+            answer.headline.push_str(" This is not yet decided.");
+            answer.is_good = None;
+        }
         if let Some((failed, higher)) = rest.split_first() {
             let subject = if met.is_empty() { "Why".to_owned() } else { verdict(failed, question) };
             answer.remarks.insert(0, format!("{subject}: {}.", why(failed, question)));
@@ -143,6 +147,17 @@ mod tests {
         let both = said(question, &[&low, &high], &missed);
         assert!(both.starts_with("1,000 messages/s are sustained with cost < $5.00 a month."), "{both}");
         assert!(!said(question, &[&high], &missed).contains("not sustained"));
+    }
+
+    #[test]
+    fn the_headline_says_if_the_objective_is_undecided() {
+        let step = crate::analysis::fixtures::with_p99(200, 250, Some(300));
+        for (limit, is_good) in [("p99<400ms", Some(true)), ("p99<280ms", None), ("p99<220ms", None)] {
+            let question = Question { objective: vec![limit.parse().unwrap()], ..Question::default() };
+            let answer = Answer::of_sweep(&[&step], &question).unwrap();
+            assert_eq!(answer.is_good, is_good, "{limit}");
+            assert_eq!(answer.headline.ends_with("not yet decided."), is_good.is_none(), "{limit}");
+        }
     }
 
     #[test]
