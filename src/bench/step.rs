@@ -160,12 +160,14 @@ impl Step<'_> {
         let consumers = roles(Kind::Consumer, processes.all_consumers());
         self.console.step_started(self.rate, self.rate.messages_in(run.seconds_to_stream));
 
+        // At a low rate, not every interval has a commit. Several consumers' copies of a message would hide that.
+        let spacing = run.commit.interval().max(Duration::from_secs_f64(self.rate.per_second().recip()));
         let timeline = Timeline::new(
             run.timeline.interval_seconds.as_duration(),
             run.percentiles.percentiles.clone(),
             (1..=processes.all_consumers()).map(|number| processes.table_of(number)),
             run.subscription.subscription.is_some(),
-            Sections::new(run.commit.interval(), run.arrival.arrival == Arrival::Burst),
+            Sections::new(spacing, run.arrival.arrival == Arrival::Burst),
         );
         let mut heard = Heard {
             roles: Roles::default(),
