@@ -22,6 +22,9 @@ impl Answer {
             answer.headline.push_str(" This is not yet decided.");
             answer.is_good = None;
         }
+        if step.kafka_limits.of_client().is_some() {
+            answer.headline.push_str(" The latency is harness-bound.");
+        }
         if let Some((failed, higher)) = rest.split_first() {
             let subject = if met.is_empty() { "Why".to_owned() } else { verdict(failed, question) };
             answer.remarks.insert(0, format!("{subject}: {}.", why(failed, question)));
@@ -158,6 +161,13 @@ mod tests {
             assert_eq!(answer.is_good, is_good, "{limit}");
             assert_eq!(answer.headline.ends_with("not yet decided."), is_good.is_none(), "{limit}");
         }
+    }
+
+    #[test]
+    fn the_headline_says_if_the_client_was_a_limit() {
+        let mut held = step("1k", Outcome::Sustained);
+        held.kafka_limits.held_back_ms = 200;
+        said(&Question::default(), &[&held], &["are sustained. The latency is harness-bound."]);
     }
 
     #[test]

@@ -30,6 +30,12 @@ pub(super) struct Curves<'a> {
     curves: Vec<Curve>,
 }
 
+/// The name of a line of latencies, which says if Kafka's client added to them.
+fn latency_name(sweep: &Sweep, sweeps: &[Sweep], name: &str) -> String {
+    let is_held_back = sweep.steps().any(|step| step.kafka_limits.of_client().is_some());
+    sweep.name_of(sweeps, name) + if is_held_back { " (harness-bound)" } else { "" }
+}
+
 impl<'a> Curves<'a> {
     pub(super) fn read(sweeps: &'a [Sweep]) -> Result<Self, String> {
         let percentiles: Percentiles = PERCENTILES.parse()?;
@@ -96,7 +102,7 @@ impl<'a> Curves<'a> {
                 ends: rates.iter().map(|&rate| self.ends_ms(index, rate, percentile)).collect(),
             }));
             lines.extend(shown.iter().enumerate().map(|(place, &percentile)| Line {
-                name: sweep.name_of(sweeps, &format!("p{percentile}")),
+                name: latency_name(sweep, sweeps, &format!("p{percentile}")),
                 values: rates.iter().map(|&rate| self.ms(index, rate, percentile)).collect(),
                 colour: (index + place) % COLOURS,
                 is_dashed: false,
@@ -149,7 +155,7 @@ impl<'a> Curves<'a> {
             let ends = percentiles.iter().map(|&percentile| self.ends_ms(sweep, rate, percentile)).collect();
             bands.extend(only_rate.map(|_| Band { line: lines.len(), ends }));
             lines.push(Line {
-                name: self.sweeps[sweep].name_of(self.sweeps, &format!("{rate}/s")),
+                name: latency_name(&self.sweeps[sweep], self.sweeps, &format!("{rate}/s")),
                 values: percentiles.iter().map(|&percentile| self.ms(sweep, rate, percentile)).collect(),
                 colour: if only_rate.is_some() { sweep } else { index } % COLOURS,
                 is_dashed: false,
