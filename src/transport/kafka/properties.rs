@@ -8,6 +8,7 @@ use std::path::Path;
 
 use rdkafka::ClientConfig;
 use rdkafka::error::KafkaError;
+use rdkafka::types::RDKafkaConfRes;
 
 use super::settings::BOOTSTRAP;
 use crate::exit::Failure;
@@ -41,6 +42,9 @@ impl Entry {
         }
         match ClientConfig::new().set(key, value).create_native_config() {
             Ok(_) => Ok(()),
+            Err(KafkaError::ClientConfig(RDKafkaConfRes::RD_KAFKA_CONF_UNKNOWN, why, ..)) => {
+                Err(self.wrong(format!("{key}: {why}; give librdkafka's name, as for kcat, or leave it out")))
+            }
             Err(KafkaError::ClientConfig(_, why, ..)) if !(is_secret(key) && why.contains(value)) => {
                 Err(self.wrong(format!("{key}: {why}")))
             }
