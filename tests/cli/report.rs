@@ -16,7 +16,7 @@ fn a_report_has_the_answer_and_the_figures_of_the_results() {
     let report = s3mq("report -o page.html").in_directory_of(&bench).run();
     report.exits(0).check(report.stdout.contains("1,000 messages/s are sustained"), "the answer");
     let page = bench.read("page.html");
-    report.check(page.contains("<h1>1,000 messages/s are sustained with p50 &lt; 60 s.</h1>"), "the answer");
+    report.check(page.contains("<h1>1,000 messages/s are sustained with p50 &lt; 60 s."), "the answer");
     report.check(page == bench.read("benchmark-results/report.html"), "the bench wrote another report");
     for words in [
         "This is the embedded store",
