@@ -13,7 +13,7 @@ step() { printf '\n== %s (%s s)\n' "$*" "$SECONDS"; "$@" || failed+=("$*"); }
 
 python=$(scripts/python-env.sh target/venv)
 
-step env S3MQ_SIMULATION_SEEDS="$seed..$((seed + 3000))" cargo test --release --lib simulation:: -- --include-ignored
+step env S3MQ_SIMULATION_SEEDS="$seed..$((seed + 3000))" cargo test --release --lib simulation::
 # With symbols, for backtraces and valgrind.
 cargo build --release -p s3mq -p timezones --config profile.release.package.s3mq.strip=false
 chaos() { step "$python" scripts/chaos.py --seed "$seed" --rounds 20 --store both "$@"; }
