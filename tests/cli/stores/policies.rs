@@ -126,7 +126,7 @@ fn a_writer_need_not_delete_and_a_reader_must_get() {
         User::new(&policy, &team)
     });
     let produced = writer.s3mq(PRODUCER).run();
-    produced.exits(0).check(produced.stderr.contains("4 objects are left"), "no warning");
+    produced.exits(0).check(produced.stderr.contains("5 objects are left"), "no warning");
     writer.lacks("check --round-trips 1", "s3:DeleteObject");
     reader.lacks("consumer", "s3:GetObject");
     reader.lacks("consumer --start 1", "s3:GetObject");
