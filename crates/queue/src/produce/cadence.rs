@@ -10,6 +10,7 @@ use s3mq_clock::Anchor;
 use tokio::sync::watch;
 
 use super::producer::Producer;
+use crate::random;
 
 /// Limits of the retry interval while earlier batches wait for their commit. It is a tenth of the commit interval.
 const MIN_RETRY_NS: u64 = 100_000;
@@ -65,6 +66,14 @@ impl Cadence {
     pub fn start_interval(&mut self, now_ns: u64) {
         let passed = now_ns.saturating_sub(self.start_ns) / self.interval_ns;
         self.boundary_ns = self.start_ns + (passed + 1) * self.interval_ns;
+    }
+
+    /// Ends this interval, and so all later ones, earlier by a random part of a fifth. Producers that began together would
+    /// otherwise race for each version. A larger step would add many commits where there is no free moment.
+    pub(crate) fn dodge(&mut self) {
+        let step_ns = (self.interval_ns as f64 * random::fraction() / 5.0) as u64;
+        self.boundary_ns = self.boundary_ns.saturating_sub(step_ns);
+        self.start_ns = self.boundary_ns.saturating_sub(self.interval_ns);
     }
 
     /// Whether a batch whose interval is over is closed now. `is_held_up` says that an earlier one isn't far enough.

@@ -4,6 +4,8 @@
 //! the next commit. So if the store is slower than the batches come, commits get larger, not more numerous.
 
 use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -114,6 +116,7 @@ pub struct Producer {
     batches: mpsc::Sender<(u64, Batch)>,
     committing: watch::Receiver<u64>,
     committed: watch::Receiver<u64>,
+    has_collided: Arc<AtomicBool>,
     pipeline: JoinHandle<Result<Appended, QueueError>>,
 }
 
@@ -142,6 +145,7 @@ impl Producer {
             by,
             committing: sender,
             committed: watch::Sender::new(0),
+            has_collided: Arc::default(),
             announced_after: group.as_ref().map(GroupCommit::known_tip),
             appended: Appended::default(),
             first: None,
@@ -149,7 +153,7 @@ impl Producer {
             options,
         };
         let committer = Committer::after(lake.clone(), opened.version, opened.asked).noting(recent);
-        let committed = pipeline.committed.subscribe();
+        let (committed, has_collided) = (pipeline.committed.subscribe(), pipeline.has_collided.clone());
         let pipeline = tokio::spawn(pipeline.run(Commits { committer, group }, incoming));
         Self {
             by,
@@ -160,8 +164,14 @@ impl Producer {
             batches,
             committing,
             committed,
+            has_collided,
             pipeline,
         }
+    }
+
+    /// Whether a commit has lost a version to another producer since the last call.
+    pub(crate) fn has_collided(&self) -> bool {
+        self.has_collided.swap(false, Relaxed)
     }
 
     /// The producer's id and its epoch.
@@ -224,6 +234,7 @@ struct Pipeline {
     /// The values of [`Producer::committing`] and [`Producer::committed`].
     committing: watch::Sender<u64>,
     committed: watch::Sender<u64>,
+    has_collided: Arc<AtomicBool>,
     /// The version that data files are announced after; `None` without group commit.
     announced_after: Option<KnownTip>,
     appended: Appended,
@@ -408,6 +419,7 @@ impl Pipeline {
             CommittedBy::Us(Committed { version, retries, conflicts, took_us }, commit_id) => {
                 appended.commits += 1;
                 appended.commit_retries += u64::from(retries);
+                self.has_collided.fetch_or(conflicts > 0, Relaxed);
                 appended.conflicts += u64::from(conflicts);
                 (version, commit_id, Some(took_us))
             }

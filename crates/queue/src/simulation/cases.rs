@@ -328,6 +328,36 @@ fn a_backlog_that_is_longer_than_the_window_comes_whole_through_trouble() {
 }
 
 #[test]
+fn producers_that_begin_together_stop_racing_for_versions() {
+    each(async |world| {
+        let mut producers = Vec::new();
+        for _ in 0..3 {
+            let (connection, lake) = table(&world.bucket).await;
+            // On a whole second, so that all have the same intervals.
+            sleep(SECOND - Duration::from_nanos(s3mq_clock::monotonic_ns() % 1_000_000_000)).await;
+            producers.push((connection, Queue::of_checked(lake).producer().open().await.unwrap()));
+        }
+        for second in 0..30 {
+            if second == 20 {
+                world.bucket.lock().requests.clear();
+            }
+            for _ in 0..10 {
+                for (_, producer) in &producers {
+                    producer.send("a").await.unwrap();
+                }
+                sleep(SECOND / 10).await;
+            }
+        }
+        let is_commit = |request: &&String| request.contains("PUT /s3mq/t/_delta_log/");
+        let puts = world.bucket.lock().requests.iter().filter(is_commit).count();
+        assert!((29..=31).contains(&puts), "{puts} PUTs for 30 commits");
+        for (_, producer) in &producers {
+            producer.close().await.unwrap();
+        }
+    });
+}
+
+#[test]
 fn the_preflight_finds_conditions_that_are_not_atomic() {
     simulate(0, async |world| {
         for (is_racy, expected) in [(false, Ok(true)), (true, Err("If-None-Match: *"))] {
