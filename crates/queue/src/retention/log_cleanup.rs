@@ -30,6 +30,7 @@ async fn clean_once(lake: &Lake, before_ms: i64) -> Result<(u64, Option<i64>), Q
     // Files that were found and not deleted, with the version at the start of their names.
     let mut found: BTreeSet<(u64, Path)> = BTreeSet::new();
     let (mut deleted, mut oldest_ms, mut checkpoint, mut next) = (0, None, None, oldest);
+    let mut has_young = false;
     while let Some(object) = listing.next().await {
         let object =
             object.map_err(|error| lake.failed(format!("LIST of the log of {}", lake.describe()), &error))?;
@@ -43,8 +44,13 @@ async fn clean_once(lake: &Lake, before_ms: i64) -> Result<(u64, Option<i64>), Q
             if version <= oldest {
                 oldest_ms.get_or_insert(written_ms);
             }
-            if written_ms >= before_ms {
-                break;
+            // A thawed writer's entry may lie before the checkpoint with which the log begins, and be younger than the rest.
+            oldest_ms = oldest_ms.map(|oldest_ms: i64| oldest_ms.min(written_ms));
+            has_young |= written_ms >= before_ms;
+            match (has_young, checkpoint) {
+                (true, Some(_)) => break,
+                (true, None) => continue,
+                (false, _) => {}
             }
             // An entry that the listing lacks would stay, with a gap after it.
             let unlisted = next.max(version.saturating_sub(MAX_UNLISTED))..version;

@@ -358,6 +358,29 @@ fn producers_that_begin_together_stop_racing_for_versions() {
 }
 
 #[test]
+fn a_late_entry_does_not_let_retention_delete_files_of_older_entries() {
+    each(async |world| {
+        world.stream().await;
+        let key = world.lake.entry_key(0).to_string();
+        let first = world.bucket.lock().objects[&key].body.clone();
+        world.round(false).await;
+        world.produce(Frozen::No).await;
+        sleep(15 * SECOND).await;
+        world.kill(Role::Consumer, usize::MAX);
+        advance(2 * RETENTION).await;
+        // The log is then cut at the first checkpoint, and keeps entries whose files have expired.
+        world.produce(Frozen::No).await;
+        sleep(10 * SECOND).await;
+        world.round(false).await;
+        advance(720 * SECOND).await;
+        assert!(world.versions()[0] > 1);
+        world.lake.write_entry(0, first, random::id()).await.unwrap();
+        world.round(false).await;
+        world.bucket.lock().objects.remove(&key);
+    });
+}
+
+#[test]
 fn the_preflight_finds_conditions_that_are_not_atomic() {
     simulate(0, async |world| {
         for (is_racy, expected) in [(false, Ok(true)), (true, Err("If-None-Match: *"))] {
