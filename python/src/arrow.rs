@@ -1,18 +1,16 @@
 //! Batches in and out by Arrow's PyCapsule interface, which needs no Arrow library in Python.
 
-use std::ffi::CStr;
 use std::sync::Arc;
 
 use arrow_array::builder::{LargeBinaryBuilder, LargeStringBuilder};
 use arrow_array::cast::AsArray;
-use arrow_array::ffi::{FFI_ArrowArray, FFI_ArrowSchema, from_ffi, to_ffi};
-use arrow_array::ffi_stream::{ArrowArrayStreamReader, FFI_ArrowArrayStream};
+use arrow_array::ffi::to_ffi;
+use arrow_array::ffi_stream::FFI_ArrowArrayStream;
 use arrow_array::{
-    Array, ArrayRef, LargeBinaryArray, LargeStringArray, RecordBatch, RecordBatchIterator, RecordBatchReader,
-    StructArray, make_array,
+    Array, ArrayRef, LargeBinaryArray, LargeStringArray, RecordBatch, RecordBatchIterator, StructArray,
 };
-use arrow_cast::{CastOptions, cast_with_options};
-use arrow_schema::{ArrowError, DataType, Schema};
+use arrow_cast::cast;
+use arrow_schema::{DataType, Fields};
 use parking_lot::Mutex;
 use pyo3::exceptions::PyKeyboardInterrupt;
 use pyo3::prelude::*;
@@ -20,17 +18,10 @@ use pyo3::types::PyCapsule;
 use s3mq_queue::MessageBatch;
 
 use crate::errors::InvalidError;
-use crate::options::Argument;
+use crate::frames::{ARRAY, Frames, SCHEMA, STREAM, invalid};
 
 const DATA: &str = "data";
 const KEY: &str = "key";
-const SCHEMA: &CStr = c"arrow_schema";
-const ARRAY: &CStr = c"arrow_array";
-const STREAM: &CStr = c"arrow_array_stream";
-
-fn invalid(error: ArrowError) -> PyErr {
-    InvalidError::new_err(format!("the Arrow data can't be used: {error}"))
-}
 
 /// Received messages. The types are the large ones, which no batch can overflow.
 pub(crate) struct Columns {
@@ -61,46 +52,10 @@ impl Columns {
     }
 
     pub(crate) fn export_stream<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyCapsule>> {
-        PyCapsule::new_with_value(py, FFI_ArrowArrayStream::new(only(self.record_batch()?)), STREAM)
+        let batch = self.record_batch()?;
+        let reader = RecordBatchIterator::new([Ok(batch.clone())], batch.schema());
+        PyCapsule::new_with_value(py, FFI_ArrowArrayStream::new(Box::new(reader)), STREAM)
     }
-}
-
-type Reader = Box<dyn RecordBatchReader + Send>;
-
-fn only(batch: RecordBatch) -> Reader {
-    let schema = batch.schema();
-    Box::new(RecordBatchIterator::new([Ok(batch)], schema))
-}
-
-/// Takes over what an object exports.
-#[allow(unsafe_code, reason = "Arrow's C data interface")]
-fn import(value: &Bound<'_, PyAny>) -> PyResult<Reader> {
-    if let Some(export) = value.getattr_opt("__arrow_c_array__")? {
-        let (schema, array): (Bound<'_, PyCapsule>, Bound<'_, PyCapsule>) = export.call0()?.extract()?;
-        let (schema_at, array_at) =
-            (schema.pointer_checked(Some(SCHEMA))?, array.pointer_checked(Some(ARRAY))?);
-        // SAFETY: the names of the capsules promise these structs, and the capsules outlive the block.
-        let data = unsafe {
-            from_ffi(
-                FFI_ArrowArray::from_raw(array_at.cast().as_ptr()),
-                schema_at.cast::<FFI_ArrowSchema>().as_ref(),
-            )
-        };
-        let array = make_array(data.map_err(invalid)?);
-        return match array.as_struct_opt() {
-            Some(rows) if rows.null_count() == 0 => Ok(only(rows.into())),
-            _ => RecordBatch::try_from_iter([(DATA, array)]).map(only).map_err(invalid),
-        };
-    }
-    let Some(export) = value.getattr_opt("__arrow_c_stream__")? else {
-        return Err(Argument { name: "batch", value }.wrong_type("an Arrow table, record batch or array"));
-    };
-    let stream = export.call0()?.cast_into::<PyCapsule>()?;
-    let stream_at = stream.pointer_checked(Some(STREAM))?;
-    // SAFETY: the same.
-    let reader = unsafe { ArrowArrayStreamReader::from_raw(stream_at.cast().as_ptr()) };
-    let no_table = |error| format!("the Arrow data must be a table with the column `{DATA}`: {error}");
-    Ok(Box::new(reader.map_err(|error| InvalidError::new_err(no_table(error)))?))
 }
 
 /// Whether its values are bytes or text. Arrow would cast numbers too, to what nobody means.
@@ -114,17 +69,30 @@ fn has_bytes(kind: &DataType) -> bool {
     }
 }
 
-fn check(schema: &Schema) -> Result<(), String> {
-    for (index, field) in schema.fields().iter().enumerate() {
-        let (name, kind) = (field.name(), field.data_type());
-        if name != DATA && name != KEY || schema.index_of(name).ok() != Some(index) {
+fn check_names(fields: &Fields) -> Result<(), String> {
+    for (index, field) in fields.iter().enumerate() {
+        let name = field.name();
+        if name != DATA && name != KEY || fields.find(name).is_some_and(|(first, _)| first != index) {
             return Err(format!("the column `{name}` would be lost; select `{DATA}` and, for keys, `{KEY}`"));
         }
-        if !has_bytes(kind) {
-            return Err(format!("the column `{name}` is {kind}; cast it to binary or string"));
-        }
     }
-    schema.index_of(DATA).map(drop).map_err(|_| format!("the Arrow data has no column `{DATA}`"))
+    Ok(())
+}
+
+fn binary(name: &str, column: &ArrayRef) -> Result<LargeBinaryArray, String> {
+    if !has_bytes(column.data_type()) {
+        return Err(format!("the column `{name}` is {}; cast it to binary or string", column.data_type()));
+    }
+    let cast = cast(column, &DataType::LargeBinary);
+    Ok(cast.map_err(|error| format!("the column `{name}` can't be read: {error}"))?.as_binary().clone())
+}
+
+/// Only what no null masks has to be UTF-8.
+fn keys(column: &ArrayRef) -> Result<LargeStringArray, String> {
+    let bytes = binary(KEY, column)?;
+    let text = LargeStringArray::try_from_binary(bytes.clone())
+        .or_else(|_| bytes.iter().map(|key| key.map(str::from_utf8).transpose()).collect());
+    text.map_err(|error| format!("the column `{KEY}` can't be read: {error}"))
 }
 
 /// An iterator over the record batches of an Arrow object. It yields at least one.
@@ -132,38 +100,30 @@ fn check(schema: &Schema) -> Result<(), String> {
 pub(crate) struct RecordBatches(Mutex<Reading>);
 
 struct Reading {
-    reader: Reader,
+    frames: Frames,
     /// How many rows were yielded; `None` before the first batch.
     rows: Option<usize>,
 }
 
 impl Reading {
     fn next(&mut self) -> Result<Option<Rows>, String> {
-        let empty = self.rows.is_none().then(|| RecordBatch::new_empty(self.reader.schema()));
-        let Some(batch) = self.reader.next().transpose().map_err(|error| error.to_string())?.or(empty) else {
+        let empty = self.rows.is_none().then(|| StructArray::new_null(self.frames.fields().clone(), 0));
+        let Some(frame) = self.frames.next().transpose().map_err(|error| error.to_string())?.or(empty) else {
             return Ok(None);
         };
-        let column = |name, kinds: &[DataType]| {
-            let strictly = CastOptions { safe: false, ..CastOptions::default() };
-            let cast = |column: &ArrayRef| {
-                kinds
-                    .iter()
-                    .try_fold(column.clone(), |column, kind| cast_with_options(&column, kind, &strictly))
-            };
-            let cast = batch.column_by_name(name).map(cast).transpose();
-            cast.map_err(|error| format!("the column `{name}` can't be read: {error}"))
-        };
-        // Not every binary type can be cast to text directly.
-        let keys =
-            column(KEY, &[DataType::LargeBinary, DataType::LargeUtf8])?.map(|keys| keys.as_string().clone());
-        let data = column(DATA, &[DataType::LargeBinary])?.ok_or("a record batch lacks a column")?;
-        let before = self.rows.unwrap_or(0);
-        let nulls = data.nulls().filter(|nulls| nulls.null_count() > 0);
-        if let Some(row) = nulls.and_then(|nulls| nulls.iter().position(|is_valid| !is_valid)) {
+        let data =
+            frame.column_by_name(DATA).ok_or_else(|| format!("the Arrow data has no column `{DATA}`"))?;
+        let data = binary(DATA, data)?;
+        // Keys that are all null may have any type: pandas makes them floats.
+        let keys = frame.column_by_name(KEY).filter(|keys| keys.logical_null_count() < keys.len());
+        let (keys, before) = (keys.map(self::keys).transpose()?, self.rows.unwrap_or(0));
+        if frame.null_count() + data.null_count() > 0
+            && let Some(row) = (0..data.len()).find(|&row| frame.is_null(row) || data.is_null(row))
+        {
             return Err(format!("`{DATA}` is null in row {}; drop or fill such rows", before + row));
         }
         self.rows = Some(before + data.len());
-        Ok(Some(Rows { keys, data: data.as_binary().clone() }))
+        Ok(Some(Rows { keys, data }))
     }
 }
 
@@ -171,9 +131,9 @@ impl Reading {
 impl RecordBatches {
     #[new]
     fn new(batch: &Bound<'_, PyAny>) -> PyResult<Self> {
-        let reader = import(batch)?;
-        check(&reader.schema()).map_err(InvalidError::new_err)?;
-        Ok(Self(Mutex::new(Reading { reader, rows: None })))
+        let frames = Frames::import(batch, DATA)?;
+        check_names(frames.fields()).map_err(InvalidError::new_err)?;
+        Ok(Self(Mutex::new(Reading { frames, rows: None })))
     }
 
     fn __iter__(this: Py<Self>) -> Py<Self> {

@@ -8,6 +8,7 @@ mod arrow;
 mod call;
 mod consumer;
 mod errors;
+mod frames;
 mod logs;
 mod message;
 mod options;

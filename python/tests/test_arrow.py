@@ -4,6 +4,8 @@ import asyncio
 from collections.abc import Iterator
 from typing import Any
 
+import pandas as pd
+import polars as pl
 import pyarrow as pa
 import pytest
 from conftest import NEVER, PATIENCE, send
@@ -39,6 +41,60 @@ def test_every_layout_of_bytes_is_sent(queue: s3mq.Queue) -> None:
     assert pa.RecordBatchReader.from_stream(batch).read_all().num_rows == len(batch)
 
 
+def test_columns_series_and_keys_that_are_all_null_are_sent(queue: s3mq.Queue) -> None:
+    rows = {"data": ["a", "b"]}
+    batches = [
+        pa.table(rows)["data"],
+        pa.chunked_array([["-", "a"], [], ["b"]], pa.string())[1:],
+        pa.chunked_array([pa.array([{"data": "-"}, {"data": "a"}, {"data": "b"}])[1:]]),
+        pa.table(rows | {"key": pa.nulls(2)}),
+        pd.Series(["a", "b"], index=[7, 3], name="text"),
+        pd.Series([b"a", b"b"]),
+        pd.Series(["a", "b"], dtype="category"),
+        pd.DataFrame(rows).assign(key=None),
+        pd.DataFrame(rows).assign(key=float("nan")),
+        pl.Series(["a", "b"]),
+        pl.Series(["a", "b"], dtype=pl.Categorical),
+        pl.concat([pl.Series([b"a"]), pl.Series([b"b"])], rechunk=False),
+        pl.DataFrame(rows).with_columns(key=None),
+        pl.DataFrame({"data": ["-", "a", "b"]}).with_columns(key=None)[1:],
+    ]
+    with queue.producer(commit_interval=NEVER) as producer:
+        for batch in [*batches, pa.chunked_array([], pa.string()), pl.Series([])]:
+            producer.send_batch(batch)
+    with queue.consumer() as consumer:
+        received = next(consumer.batches())
+    assert received.data == [b"a", b"b"] * len(batches) and set(received.key) == {None}
+
+
+def test_what_a_null_masks_is_never_sent(queue: s3mq.Queue) -> None:
+    def masked(*values: bytes) -> Any:
+        """The second value is null, and still in the buffer."""
+        return pa.Array.from_buffers(pa.binary(), 2, [pa.py_buffer(b"\1"), *pa.array(values).buffers()[1:]])
+
+    rows = pa.StructArray.from_arrays([pa.array(["-", "secret"])], ["data"], mask=pa.array([False, True]))
+    nulls = [
+        rows,
+        pa.chunked_array([rows]),
+        pa.chunked_array([masked(b"-", b"secret")]),
+        pa.DictionaryArray.from_arrays([0, 1], masked(b"-", b"secret")),
+        pd.Series(["-", None]),
+        pl.Series(["-", None]),
+        pl.Series([{"data": "-"}, None]),
+    ]
+    with queue.producer(commit_interval=NEVER) as producer:
+        for batch in nulls:
+            with pytest.raises(s3mq.InvalidError, match="null in row 1.*nothing was sent"):
+                producer.send_batch(batch)
+        with pytest.raises(s3mq.InvalidError, match="null in row 0"):
+            producer.send_batch(pl.Series([None]))
+        for secret in (b"secret", b"\xff"):
+            producer.send_batch(pa.table({"data": ["a", "b"], "key": masked(b"ann", secret)}))
+    with queue.consumer() as consumer:
+        received = next(consumer.batches())
+    assert (received.data, received.key) == ([b"a", b"b"] * 2, ["ann", None] * 2)
+
+
 def test_a_large_table_keeps_to_the_size_of_a_batch_and_batches_may_be_kept(queue: s3mq.Queue) -> None:
     rows = [b"%010d" % number for number in range(5000)]
     with queue.producer(max_batch_bytes=1600) as producer:
@@ -67,7 +123,8 @@ def test_what_is_no_batch_of_messages_is_refused(queue: s3mq.Queue) -> None:
         (pa.table({"data": [1]}), "`data` is Int64"),
         (pa.table({"data": ["a"], "key": [b"\xff"]}), "`key` can't be read"),
         (pa.table({"data": ["a", None]}), "null in row 1.*nothing was sent"),
-        (pa.chunked_array([["a"]]), "must be a table"),
+        (pa.table({"data": ["a", "b"], "key": [None, 1]}), "`key` is Int64"),
+        (pa.chunked_array([[1]]), "`data` is Int64"),
         (
             pa.RecordBatchReader.from_batches(pa.schema({"data": pa.string()}), failing()),
             "(?s)broke.*first 1 rows were sent",
