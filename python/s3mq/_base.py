@@ -6,21 +6,21 @@ import asyncio
 import atexit
 import math
 import multiprocessing.util
-import queue
 import sys
 import threading
 import warnings
 import weakref
 from collections.abc import Callable, Generator, Mapping
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from functools import partial
 from time import monotonic
 from typing import TYPE_CHECKING, Any, Literal
 
 from . import _native
+from ._callbacks import Callbacks, all_callbacks
 from ._errors import Error, UnavailableError, UnclosedWarning
 from ._types import QueueOptions, Seconds
-from ._waiting import end_logging, finish, logger, start_logging, wait
+from ._waiting import end_logging, finish, start_logging, wait
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -34,7 +34,6 @@ MAX_BATCH_MESSAGES = 65_536
 CloseReason = Literal["finished", "interrupted", "failed"]
 
 _open: weakref.WeakSet[Closable] = weakref.WeakSet()
-_callbacks: weakref.WeakSet[Callbacks] = weakref.WeakSet()
 _has_started = False
 _interrupted_at = -math.inf
 
@@ -167,8 +166,8 @@ def _await_closed() -> None:
     deadline = monotonic() + (patience() if was_interrupted else EXIT_SECONDS)
     try:
         _native.closed_all().wait(max(0, deadline - monotonic()))
-        for callbacks in list(_callbacks):
-            callbacks.join(deadline)
+        for callbacks in list(all_callbacks):
+            callbacks.join(deadline=deadline)
     except (TimeoutError, KeyboardInterrupt):
         problem = "s3mq exits before all is closed: messages may be uncommitted, or acknowledgements unsaved"
         warnings.warn(problem, UnclosedWarning, stacklevel=1)
@@ -255,13 +254,11 @@ class Confirmation:
     def add_done_callback(self, callback: Callable[[Confirmation], object]) -> None:
         """Has `callback(self)` called once it is done, in the order of these calls.
 
-        That is in the caller's event loop, or without one in a thread of the producer's.
+        That is in the caller's event loop, or without one in a thread of the producer's. `flush` and `close` wait for
+        it, unless they are called by a callback that it would have to wait for, or from outside of its loop.
         """
         self._added = [*getattr(self, "_added", ()), callback]
-        call: Callable[[], object] = partial(self._call, callback)
-        with suppress(RuntimeError):
-            call = partial(asyncio.get_running_loop().call_soon_threadsafe, call)
-        self._callbacks.add(self, call)
+        self._callbacks.add(self, partial(self._call, callback))
 
     def remove_done_callback(self, callback: Callable[[Confirmation], object]) -> int:
         """Takes a callback back, and returns how often it was there."""
@@ -275,47 +272,3 @@ class Confirmation:
 
     def __await__(self) -> Generator[Any, None, None]:
         yield from finish(self._commit.outcome()).__await__()
-
-
-class Callbacks:
-    """Calls the callbacks of a producer's confirmations, in a thread that lives while there are any."""
-
-    def __init__(self) -> None:
-        self._waiting: queue.SimpleQueue[tuple[Confirmation, Callable[[], object]]] = queue.SimpleQueue()
-        self._lock = threading.RLock()
-        self._thread: threading.Thread | None = None
-        _callbacks.add(self)
-
-    def add(self, confirmation: Confirmation, callback: Callable[[], object]) -> None:
-        confirmation.done()  # Raises after a fork, where the lock may be held for ever.
-        with self._lock:
-            self._waiting.put((confirmation, callback))
-            if self._thread is None:
-                self._thread = threading.Thread(target=self._run, name="s3mq-callbacks", daemon=True)
-                self._thread.start()
-
-    def _run(self) -> None:
-        while True:
-            with self._lock:
-                if self._waiting.empty():
-                    self._thread = None
-                    return
-            confirmation, callback = self._waiting.get()
-            if not confirmation.done():
-                confirmation.exception()
-            try:
-                callback()
-            except BaseException:  # noqa: BLE001 - later callbacks must still be called
-                logger.exception("the callback of a confirmation failed")
-
-    def join(self, deadline: float | None = None) -> None:
-        """Waits until all have been called, unless one of them is the caller."""
-        with self._lock:
-            thread = self._thread
-        if thread and thread is not threading.current_thread():
-            thread.join(None if deadline is None else max(0, deadline - monotonic()))
-            if thread.is_alive():
-                raise TimeoutError("callbacks are still running")
-
-    def __bool__(self) -> bool:
-        return self._thread is not None

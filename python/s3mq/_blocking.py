@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from time import monotonic
 from typing import TYPE_CHECKING
@@ -125,26 +125,33 @@ class Producer(BaseProducer, _Block):
     def send_batch(self, batch: ArrowArray | ArrowStream) -> Confirmation:
         """Sends the rows of an Arrow table, record batch or stream, in order and in as many commits as they need.
 
-        It has the column `data` and perhaps `key`, each binary or string. One plain array counts as `data`.
+        It has the column `data` and perhaps `key`, each binary or string. One plain array, column or Series counts
+        as `data`. A null key is no key. A null in `data` raises InvalidError, which says how many rows were sent.
         """
         for rows in _native.RecordBatches(batch):
             commit = wait(self._inner.send_rows(rows))
         return Confirmation(commit, self._callbacks)
 
     def flush(self, timeout: Seconds | None = None) -> None:
-        """Commits what was sent without waiting for the end of the interval, and returns once it is committed."""
-        wait(self._inner.flush(), timeout)
+        """Commits what was sent without waiting for the end of the interval, and then waits for its callbacks."""
+        # Counted first: later ones may be of messages that this doesn't commit.
+        self._commit(self._callbacks.added, self._inner.flush, timeout)
 
     def close(self, timeout: Seconds | None = None) -> None:
         """Commits what was sent, and then waits for the callbacks. After TimeoutError, it goes on in the background."""
+        self._commit(None, self._close, timeout)
+
+    def _commit(
+        self, callbacks: int | None, start: Callable[[], _native.Call[object]], timeout: Seconds | None
+    ) -> None:
         left = _native.seconds(timeout)
-        call, deadline = self._close(), None if left is None else monotonic() + left
+        call, deadline = start(), None if left is None else monotonic() + left
         try:
             wait(call, timeout)
         except Error:
-            self._callbacks.join(deadline)
+            self._callbacks.join(callbacks, deadline)
             raise
-        self._callbacks.join(deadline)
+        self._callbacks.join(callbacks, deadline)
 
 
 class Consumer(BaseConsumer, _Block):

@@ -168,21 +168,19 @@ class Producer(BaseProducer, _Block):
 
     async def flush(self) -> None:
         """See `s3mq.Producer.flush`."""
-        await finish(self._inner.flush())
+        await self._commit(self._callbacks.added, self._inner.flush())
 
     async def close(self) -> None:
         """Commits what was sent, and then waits for the callbacks. If cancelled, it goes on in the background."""
-        call = self._close()
+        await self._commit(None, self._close())
+
+    async def _commit(self, callbacks: int | None, call: _native.Call[object]) -> None:
         try:
             await finish(call)
         except Error:
-            await self._join_callbacks()
+            await self._callbacks.join_async(callbacks)
             raise
-        await self._join_callbacks()
-
-    async def _join_callbacks(self) -> None:
-        if self._callbacks:
-            await asyncio.to_thread(self._callbacks.join)
+        await self._callbacks.join_async(callbacks)
 
 
 class Consumer(BaseConsumer, _Block):

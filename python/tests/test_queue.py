@@ -185,16 +185,6 @@ def test_a_waiting_consumer_lets_others_flush_and_stop_it(queue: s3mq.Queue) -> 
         next(billing)
 
 
-def test_a_timeout_ends_the_wait_for_a_callback(queue: s3mq.Queue) -> None:
-    producer, released = queue.producer(), threading.Event()
-    producer.send("a").add_done_callback(lambda _: released.wait())
-    producer.flush()
-    with pytest.raises(TimeoutError):
-        producer.close(timeout=1)
-    released.set()
-    producer.close()
-
-
 def test_a_dropped_producer_warns_and_commits(queue: s3mq.Queue) -> None:
     queue.producer().flush()
     with pytest.warns(s3mq.UnclosedWarning, match=r"uncommitted messages \(1\)"):

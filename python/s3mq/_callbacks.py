@@ -1,0 +1,139 @@
+"""Calling the callbacks of a producer's confirmations, and waiting until they have run."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+import weakref
+from collections import deque
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from time import monotonic
+from typing import TYPE_CHECKING
+
+from ._waiting import logger
+
+if TYPE_CHECKING:
+    from ._base import Confirmation
+
+Callback = Callable[[], object]
+
+all_callbacks: weakref.WeakSet[Callbacks] = weakref.WeakSet()
+# Whose callbacks each thread waits for.
+_awaited: dict[threading.Thread, Callbacks] = {}
+
+
+class Callbacks:
+    """Calls them in order, in a thread that lives while there are any. It passes those of an event loop on to that."""
+
+    def __init__(self) -> None:
+        # How many there were so far, and how many of them the thread is done with.
+        self.added = self._called = 0
+        self._waiting: deque[tuple[Confirmation, Callback]] = deque()
+        # Reentrant, and released wholly by a wait: a signal handler may flush in the middle of `add`.
+        self._progress = threading.Condition(threading.RLock())
+        self._thread: threading.Thread | None = None
+        self._loops: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, _Due] = weakref.WeakKeyDictionary()
+        all_callbacks.add(self)
+
+    def add(self, confirmation: Confirmation, callback: Callback) -> None:
+        confirmation.done()  # Raises after a fork, where the lock may be held for ever.
+        if loop := _running_loop():
+            callback = partial(self._loops.setdefault(loop, _Due()).add, loop, callback)
+        with self._progress:
+            self._waiting.append((confirmation, callback))
+            try:
+                if self._thread is None:
+                    self._thread = threading.Thread(target=self._run, name="s3mq-callbacks", daemon=True)
+                    self._thread.start()
+            finally:
+                # Last, or such a handler would wait for a thread whose start it has interrupted.
+                self.added += 1
+
+    def _run(self) -> None:
+        while True:
+            with self._progress:
+                self._progress.notify_all()
+                if not self._waiting:
+                    self._thread = None
+                    return
+            confirmation, callback = self._waiting.popleft()
+            if not confirmation.done():
+                confirmation.exception()
+            try:
+                callback()
+            except BaseException:  # noqa: BLE001 - later callbacks must still be called
+                logger.exception("the callback of a confirmation failed")
+            self._called += 1
+
+    def _has_called(self, count: int | None) -> bool:
+        """Whether the thread is done with the first `count` of them. None means all, also those that they add."""
+        return self._called >= (self.added if count is None else count)
+
+    def join(self, count: int | None = None, deadline: float | None = None) -> None:
+        """Waits until `_has_called`, unless that waits for the caller, and calls those of the caller's event loop."""
+        if not self._has_called(count):
+            self._wait(count, deadline, threading.current_thread())
+        self._call_due()
+
+    async def join_async(self, count: int | None) -> None:
+        if not self._has_called(count):
+            await asyncio.to_thread(self._wait, count, None, threading.current_thread())
+        self._call_due()
+
+    def _wait(self, count: int | None, deadline: float | None, caller: threading.Thread) -> None:
+        try:
+            _awaited[caller] = self
+            if not self._needs(caller):
+                with self._progress:
+                    timeout = None if deadline is None else deadline - monotonic()
+                    if not self._progress.wait_for(partial(self._has_called, count), timeout):
+                        raise TimeoutError("callbacks are still running")
+        finally:
+            _awaited.pop(caller, None)
+
+    def _needs(self, caller: threading.Thread) -> bool:
+        """Whether its thread is the caller, or waits for that through the callbacks of other producers."""
+        awaited, thread = _awaited.copy(), self._thread
+        while thread and thread is not caller and thread in awaited:
+            thread = awaited.pop(thread)._thread
+        return thread is caller
+
+    def _call_due(self) -> None:
+        if (loop := _running_loop()) and (due := self._loops.get(loop)):
+            due.call(loop)
+
+
+class _Due:
+    """The callbacks that one event loop has yet to call. A `flush` that blocks the loop calls them itself."""
+
+    def __init__(self) -> None:
+        self._callbacks: deque[Callback] = deque()
+        self._is_calling = False
+
+    def add(self, loop: asyncio.AbstractEventLoop, callback: Callback) -> None:
+        self._callbacks.append(callback)
+        loop.call_soon_threadsafe(self.call, loop)
+
+    def call(self, loop: asyncio.AbstractEventLoop) -> None:
+        if self._is_calling:
+            return
+        self._is_calling = True
+        try:
+            for _ in range(len(self._callbacks)):
+                try:
+                    self._callbacks.popleft()()
+                except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 - as the loop itself would
+                    problem = "the callback of a confirmation failed"
+                    loop.call_exception_handler({"message": problem, "exception": error})
+        finally:
+            self._is_calling = False
+            if self._callbacks:
+                loop.call_soon(self.call, loop)
+
+
+def _running_loop() -> asyncio.AbstractEventLoop | None:
+    with suppress(RuntimeError):
+        return asyncio.get_running_loop()
+    return None
