@@ -20,6 +20,6 @@ with s3mq.testing.Store() as store, store.queue().producer() as producer, store.
     producer.send_batch(consumer.poll_batch())
 assert producer.committed == 2'
 
-install --constraint "$root/python/tests/requirements.txt" mypy pyarrow pytest pandas polars
+install --constraint "$root/python/tests/requirements.txt" mypy pyarrow pytest eventlet gevent pandas polars
 PATH=$work/venv/bin python -m mypy.stubtest s3mq._native
 PATH=$work/venv/bin python -B -m pytest -p no:cacheprovider "$root/python/tests" "${@:2}"

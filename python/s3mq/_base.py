@@ -20,7 +20,7 @@ from . import _native
 from ._callbacks import Callbacks, all_callbacks
 from ._errors import Error, UnavailableError, UnclosedWarning
 from ._types import QueueOptions, Seconds
-from ._waiting import end_logging, finish, start_logging, wait
+from ._waiting import end_logging, finish, refuse_eventlet, start_logging, wait
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -59,6 +59,7 @@ def _start() -> None:
 def open_queue(
     url: str, storage_options: Mapping[str, object] | None, options: QueueOptions
 ) -> _native.Call[_native.Queue]:
+    refuse_eventlet()
     given = [(name, str(value)) for name, value in (storage_options or {}).items() if value is not None]
     call = _native.open_queue(url, given, options)
     _start()
@@ -165,7 +166,7 @@ def _await_closed() -> None:
     was_interrupted = isinstance(_uncaught_exception(), KeyboardInterrupt)
     deadline = monotonic() + (patience() if was_interrupted else EXIT_SECONDS)
     try:
-        _native.closed_all().wait(max(0, deadline - monotonic()))
+        wait(_native.closed_all(), max(0, deadline - monotonic()))
         for callbacks in list(all_callbacks):
             callbacks.join(deadline=deadline)
     except (TimeoutError, KeyboardInterrupt):

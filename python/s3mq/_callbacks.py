@@ -12,6 +12,7 @@ from functools import partial
 from time import monotonic
 from typing import TYPE_CHECKING
 
+from . import _gevent
 from ._waiting import logger
 
 if TYPE_CHECKING:
@@ -85,7 +86,7 @@ class Callbacks:
     def _wait(self, count: int | None, deadline: float | None, caller: threading.Thread) -> None:
         try:
             _awaited[caller] = self
-            if not self._needs(caller):
+            if not self._needs(caller) and not _gevent.is_in_hub():
                 with self._progress:
                     timeout = None if deadline is None else deadline - monotonic()
                     if not self._progress.wait_for(partial(self._has_called, count), timeout):

@@ -1,17 +1,24 @@
-"""Waiting for the native module, in a thread or in an event loop, and passing its log records on."""
+"""Waiting for the native module, in a thread, a greenlet or an event loop, and passing its log records on."""
 
 import asyncio
 import logging
+import sys
 import threading
 import weakref
 from typing import TypeVar
 
-from . import _native
+from . import _gevent, _native
+from ._errors import UnsupportedError
 from ._types import Seconds
 
 T = TypeVar("T")
 logger = logging.getLogger("s3mq")
 _forwarding = threading.RLock()
+
+
+def refuse_eventlet() -> None:
+    if (patcher := sys.modules.get("eventlet.patcher")) and patcher.is_monkey_patched("thread"):
+        raise UnsupportedError("eventlet has patched this process, and s3mq would block it; use gevent or threads")
 
 
 def forward_logs() -> None:
@@ -21,6 +28,10 @@ def forward_logs() -> None:
 
 def start_logging() -> None:
     """Also forwards records while no call waits. The queue's own threads never take the GIL, so they can't."""
+    if _gevent.has_green_threads():
+        # Handlers may have gevent's locks and sockets, which a real thread can't use.
+        _gevent.repeat(forward_logs, seconds=0.2)
+        return
 
     def forward() -> None:
         while True:
@@ -39,7 +50,7 @@ def end_logging() -> None:
 
 def wait(call: _native.Call[T], timeout: Seconds | None = None) -> T:
     try:
-        return call.wait(timeout)
+        return _gevent.wait(call, timeout) if _gevent.is_cooperative() else call.wait(timeout)
     finally:
         forward_logs()
 

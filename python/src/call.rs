@@ -134,6 +134,12 @@ impl Call {
         }
     }
 
+    /// Drops the attempt that is being polled, with the locks that it holds. The next `poll` makes another.
+    fn pause(&self) -> PyResult<()> {
+        drop(self.0.get()?.lock().as_mut().and_then(|work| work.polled.take()));
+        Ok(())
+    }
+
     /// Ends it now. A traceback may keep the object alive.
     fn cancel(&self) {
         drop(self.0.get().map(|work| work.lock().take()));

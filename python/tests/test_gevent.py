@@ -1,0 +1,122 @@
+"""Processes that gevent or eventlet has patched."""
+
+import signal
+import textwrap
+
+import pytest
+from conftest import STALL, Run, end, line, receive, rule, send
+
+import s3mq
+
+PATCH = "import gevent.monkey; gevent.monkey.patch_all()\n"
+PATCHES = {
+    "first": PATCH,
+    "after the import": "import s3mq\n" + PATCH,
+    "without threads": PATCH.replace("()", "(thread=False)"),
+}
+
+
+def patched(code: str, patch: str = PATCH) -> str:
+    return patch + "import gevent, s3mq\nqueue = s3mq.Queue('orders')\n" + textwrap.dedent(code)
+
+
+@pytest.mark.parametrize("patch", PATCHES)
+def test_greenlets_run_while_others_wait(python: Run, patch: str) -> None:
+    code = """
+        import os
+        called, received = [], []
+        with queue.producer(commit_interval=3600) as producer, queue.subscribe("billing", lease=120) as billing:
+            def consume():
+                for message in billing:
+                    received.append(message.ack())
+                    if len(received) == 501:
+                        billing.stop()
+
+            files = len(os.listdir("/dev/fd"))
+            greenlets = [gevent.spawn(lambda: producer.send("a").result()) for _ in range(500)]
+            greenlets.append(gevent.spawn(consume))
+            while producer.pending < 500:
+                gevent.sleep(0.001)
+            assert len(os.listdir("/dev/fd")) < files + 100
+            producer.send("b").add_done_callback(called.append)
+            producer.flush()
+            print(len(called))
+            gevent.joinall(greenlets, raise_error=True)
+        print(queue.statistics("billing").backlog, gevent.wait())
+    """
+    assert end(python(patched(code, PATCHES[patch]))) == (0, "1\n0 True\n", "")
+
+
+@pytest.mark.parametrize("store", [STALL], indirect=True, ids=["stall"])
+def test_timeouts_kills_and_ctrl_c_end_waits(python: Run) -> None:
+    code = """
+        with queue.producer(commit_interval=0) as producer:
+            sent = producer.send("a")
+            try:
+                sent.result(0.01)
+            except TimeoutError:
+                print("timeout")
+            print(gevent.with_timeout(0.01, producer.flush, timeout_value="gevent's timeout"))
+            waiting = gevent.spawn(sent.result)
+            gevent.sleep(0)
+            waiting.kill()
+            gevent.spawn(print, type(waiting.value).__name__)
+            sent.result()
+    """
+    process = python(patched(code))
+    assert [line(process) for _ in range(3)] == ["timeout", "gevent's timeout", "GreenletExit"]
+    process.send_signal(signal.SIGINT)
+    status, _, complaints = end(process)
+    assert status == -signal.SIGINT and "exits before all is closed" in complaints, complaints
+
+
+def test_a_signal_handler_may_close_what_greenlets_wait_for(python: Run) -> None:
+    code = """
+        with queue.producer(commit_interval=3600) as producer, queue.subscribe("billing") as billing:
+            def close(*_):
+                billing.close()
+                producer.close()
+                print(producer.committed)
+
+            signal.signal(signal.SIGALRM, close)
+            producer.send("a").add_done_callback(id)
+            waiting = gevent.spawn(list, billing)
+            gevent.sleep(0)
+            signal.setitimer(signal.ITIMER_REAL, 0.1)
+            print(waiting.get())
+    """
+    status, printed, complaints = end(python(patched(code)))
+    assert (status, sorted(printed.split()), complaints) == (0, ["1", "[]"], "")
+
+
+def test_the_exit_closes_what_is_open_beside_greenlets_that_wait(python: Run, queue: s3mq.Queue) -> None:
+    send(queue, "a")
+    code = """
+        s3mq._base.EXIT_SECONDS = 120
+        billing = queue.subscribe("billing", ack_interval=60, lease=180)
+        next(billing).ack()
+        gevent.spawn(list, billing)
+        producer = queue.producer(commit_interval=3600)
+        producer.send("b").add_done_callback(lambda _: print("committed"))
+    """
+    status, printed, complaints = end(python(patched(code)))
+    assert (status, printed) == (0, "committed\n") and "before all is closed" not in complaints, complaints
+    with queue.subscribe("billing") as billing:
+        assert receive(billing).data == b"b"
+
+
+@pytest.mark.parametrize("store", [rule("action = 'status'\nstatus = 403", "*01.json")], indirect=True, ids=["403"])
+def test_records_are_logged_while_no_call_waits(python: Run) -> None:
+    code = """
+        import logging, threading
+        logged = threading.Event()
+        logging.getLogger("s3mq").addFilter(lambda record: "403" in record.getMessage() and logged.set())
+        queue.producer().send("a")
+        print(logged.wait(120))
+    """
+    assert end(python(patched(code)))[:2] == (0, "True\n")
+
+
+def test_eventlet_is_refused_by_name(python: Run) -> None:
+    status, _, complaints = end(python("import eventlet; eventlet.monkey_patch(); import s3mq; s3mq.Queue('orders')"))
+    assert status == 1 and "s3mq.UnsupportedError: eventlet has patched" in complaints, complaints
