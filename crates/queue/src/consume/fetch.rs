@@ -22,7 +22,8 @@ use crate::data::parquet_file::{self, Decoded, Decoder};
 use crate::data::stamps::Stamps;
 use crate::error::{QueueError, shortened};
 use crate::log::entry::{Add, Entry, Origin};
-use crate::log::lake::{LISTED_PAUSE, LISTED_TRIES, Lake};
+use crate::log::lake::Lake;
+use crate::log::requests::{LISTED_PAUSE, LISTED_TRIES};
 use crate::storage::{RequestFailed, one_line};
 use s3mq_clock::{Anchor, thread_cpu_us};
 

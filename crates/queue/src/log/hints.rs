@@ -3,7 +3,8 @@
 
 use tokio::sync::mpsc;
 
-use crate::log::lake::{Lake, version_of_entry};
+use crate::log::file_names::version_of_entry;
+use crate::log::lake::Lake;
 use crate::storage::{Created, Prefix};
 
 /// After they failed, notifications must be in time for this many versions in a row. One isn't enough: the event that fills

@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::entries::ReadEntry;
-use super::lake::version_of_entry;
+use super::file_names::version_of_entry;
 
 /// Entries beyond this are fetched again.
 const MAX_BYTES: usize = 16 << 20;

@@ -6,10 +6,12 @@ pub(crate) mod cleaned;
 pub(crate) mod data_files;
 pub(crate) mod entries;
 pub(crate) mod entry;
+pub(crate) mod file_names;
 pub(crate) mod hints;
 mod kept_entries;
 pub(crate) mod kernel;
 pub(crate) mod lake;
+pub(crate) mod requests;
 pub(crate) mod subscription_keys;
 
 use std::time::Duration;

@@ -10,7 +10,8 @@ use object_store::path::Path;
 
 use crate::error::QueueError;
 use crate::log::cleaned::note_before;
-use crate::log::lake::{Lake, checkpoint_name, version_of_entry, version_of_log_file};
+use crate::log::file_names::{checkpoint_name, version_of_entry, version_of_log_file};
+use crate::log::lake::Lake;
 use crate::table::objects::KEYS_A_DELETE;
 use crate::table::ownership::delete;
 

@@ -12,7 +12,8 @@ use parquet::arrow::arrow_reader::{ArrowReaderOptions, ParquetRecordBatchReaderB
 use crate::blocking::spawn_blocking;
 use crate::error::QueueError;
 use crate::log::entry::{LiveFile, origin_of_tags};
-use crate::log::lake::{Lake, checkpoint_name};
+use crate::log::file_names::checkpoint_name;
+use crate::log::lake::Lake;
 
 /// The data files in a checkpoint.
 #[derive(Debug, Default)]

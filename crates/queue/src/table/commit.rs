@@ -22,7 +22,8 @@ use crate::log::backlog::Backlog;
 use crate::log::data_files::store_again_if_old;
 use crate::log::entries::Entries;
 use crate::log::entry::{Entry, StoredFile, naming_table};
-use crate::log::lake::{Lake, Written};
+use crate::log::lake::Lake;
+use crate::log::requests::Written;
 use crate::storage::{Backoff, MAX_BACKOFF};
 
 pub(crate) use late::{is_cleaned, take_back_if_late};

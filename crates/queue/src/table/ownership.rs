@@ -20,7 +20,8 @@ use crate::lease::{Lease, LeaseError};
 use crate::log::announcement::table_of_announced;
 use crate::log::cleaned::CLEANED;
 use crate::log::entry::{ENGINE_INFO, Entry, Metadata, Protocol};
-use crate::log::lake::{Lake, is_log_file};
+use crate::log::file_names::is_log_file;
+use crate::log::lake::Lake;
 use crate::log::subscription_keys::is_of_subscription;
 use crate::storage::{self, PREFLIGHT, StorageError, one_line};
 

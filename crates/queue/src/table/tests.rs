@@ -10,7 +10,8 @@ use uuid::Uuid;
 
 use super::{create, open};
 use crate::error::QueueError;
-use crate::log::lake::{Lake, Written};
+use crate::log::lake::Lake;
+use crate::log::requests::Written;
 use crate::storage::{Config, Store};
 
 /// A stall timeout that no busy machine reaches.

@@ -16,7 +16,8 @@ use super::checkpoint::last_checkpoint;
 use super::ownership::is_data_file;
 use crate::blocking::off_the_runtime;
 use crate::error::QueueError;
-use crate::log::lake::{Lake, checkpoint_name, version_of_log_file};
+use crate::log::file_names::{checkpoint_name, version_of_log_file};
+use crate::log::lake::Lake;
 
 /// Fewer entries are read as quickly as two checkpoints.
 const MIN_SAVED: u64 = 1_000;

@@ -2,34 +2,6 @@ use super::*;
 use crate::log::entry::Entry;
 use crate::storage::Config;
 
-#[test]
-fn only_entries_are_versions() {
-    assert_eq!(version_of_entry(&entry_name(0)), Some(0));
-    assert_eq!(version_of_entry("00000000000000012345.json"), Some(12_345));
-    for name in [
-        "00000000000000000010.checkpoint.parquet",
-        "00000000000000000010.crc",
-        "00000000000000000001.00000000000000000010.compacted.json",
-        "_last_checkpoint",
-        "_commit_3f.json.tmp",
-        "1.json",
-        "0000000000000000001x.json",
-        "99999999999999999999.json",
-        "18446744073709551615.json",
-    ] {
-        assert_eq!(version_of_entry(name), None, "{name}");
-    }
-}
-
-#[test]
-fn compactions_are_known_by_their_versions() {
-    let name = "00000000000000000001.00000000000000000010.compacted.json";
-    assert_eq!(versions_of_compaction(name), Some((1, 10)));
-    for name in ["1.10.compacted.json", "00000000000000000001.json", "00000000000000000001.compacted.json"] {
-        assert_eq!(versions_of_compaction(name), None, "{name}");
-    }
-}
-
 #[tokio::test]
 async fn paths_in_the_log_are_relative_or_uris_of_the_bucket() {
     let config = Config::of_server("http://127.0.0.1:1", "bucket", "key", "secret").unwrap();
@@ -78,20 +50,4 @@ async fn paths_in_the_log_are_relative_or_uris_of_the_bucket() {
         assert!(refused.contains(expected), "{path}: {refused}");
     }
     assert!(key(&format!("{}:x", "x".repeat(10_000))).unwrap_err().len() < 400);
-}
-
-#[test]
-fn checkpoints_of_all_kinds_are_known() {
-    for name in [
-        "00000000000000000010.checkpoint.parquet",
-        "00000000000000000010.checkpoint.0000000001.0000000003.parquet",
-        "00000000000000000010.checkpoint.80a083e8-7026-4e79-81be-64bd76c43a11.json",
-    ] {
-        assert_eq!(version_of_checkpoint(name), Some(10), "{name}");
-    }
-    for name in
-        ["00000000000000000010.json", "10.checkpoint.parquet", "_last_checkpoint", "00000000000000000010.crc"]
-    {
-        assert_eq!(version_of_checkpoint(name), None, "{name}");
-    }
 }

@@ -18,7 +18,8 @@ use parquet::arrow::arrow_reader::{
 use serde::Deserialize;
 
 use crate::error::QueueError;
-use crate::log::lake::{Lake, version_of_entry, versions_of_compaction};
+use crate::log::file_names::{version_of_entry, versions_of_compaction};
+use crate::log::lake::Lake;
 use crate::storage::ReadObserver;
 
 /// What a log entry does to a data file, which is identified by a hash of its path.
