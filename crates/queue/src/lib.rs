@@ -90,10 +90,9 @@ pub mod low_level {
         SubscriptionHandle, SubscriptionMonitor, SubscriptionOptions, SubscriptionStats, WaitReason,
         delete_subscription, list_subscriptions, seek_subscription, subscription_stats,
     };
+    pub use crate::table::bench_lock::{lock_out_benches, lock_prefix};
     pub use crate::table::checkpoint::{CheckpointAnswer, CheckpointOptions, make_checkpoint};
     pub use crate::table::clean::{delete_tables, empty_directory};
-    pub use crate::table::ownership::{
-        Owned, find_owned, lock_out_benches, lock_prefix, mark_directory, refuse_foreign, what_is_left,
-    };
+    pub use crate::table::ownership::{Owned, find_owned, mark_directory, refuse_foreign, what_is_left};
     pub use deltalake::crate_version as deltalake_version;
 }

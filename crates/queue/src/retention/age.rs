@@ -8,7 +8,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use crate::error::QueueError;
 use crate::log::entry::LiveFile;
 use crate::log::lake::Lake;
-use crate::table::ownership::is_data_file;
+use crate::table::key_forms::is_data_file;
 
 /// A file of another client takes a request of its own, so its time is believed if it is this much older than need be. Stores
 /// refuse clocks that are off by a quarter of this.

@@ -31,8 +31,9 @@ use crate::log::lake::Lake;
 use crate::storage::Requests;
 use crate::table::checkpoint::{CheckpointOptions, last_checkpoint, make_checkpoint};
 use crate::table::commit::Committer;
+use crate::table::key_forms::MAINTAINER;
 use crate::table::open::{Opened, open};
-use crate::table::ownership::{MAINTAINER, check_writable};
+use crate::table::ownership::check_writable;
 
 /// What is kept, and for how long.
 #[derive(Clone, Debug)]

@@ -10,8 +10,8 @@ use futures::{StreamExt, TryStreamExt, future};
 use super::table_files::TableFiles;
 use crate::error::QueueError;
 use crate::log::lake::Lake;
+use crate::table::key_forms::is_data_file;
 use crate::table::objects::{delete_all, list};
-use crate::table::ownership::is_data_file;
 
 /// Deletes our data files that aren't in the table, didn't leave it within `grace`, and were stored more than `grace`
 /// before the log's oldest entry. That entry was written at `oldest_ms` of the store's clock. A file is stored before the

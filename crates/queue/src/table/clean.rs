@@ -3,8 +3,9 @@
 use futures::{StreamExt, TryStreamExt, future, stream};
 
 use super::commit::TIP_MAY_BE_STALE;
+use super::key_forms::{MARKER, is_of_this_directory};
 use super::objects::{delete_all, list};
-use super::ownership::{MARKER, delete, is_made_by_s3mq, is_of_this_directory, own_directory, write_marker};
+use super::ownership::{delete, is_made_by_s3mq, own_directory, write_marker};
 use crate::error::{Foreign, QueueError};
 use crate::log::lake::Lake;
 

@@ -9,8 +9,9 @@ use bytes::Bytes;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use super::key_forms::MARKER;
 use super::open::{metadata_of_checkpoint, open};
-use super::ownership::{MARKER, mark_directory};
+use super::ownership::mark_directory;
 use crate::error::QueueError;
 use crate::log::entry::Entry;
 use crate::log::lake::Lake;

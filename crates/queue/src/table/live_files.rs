@@ -16,8 +16,8 @@ use serde::Deserialize;
 use serde_json::{Deserializer, Value};
 
 use super::access::deletion_vectors;
+use super::key_forms::is_data_file;
 use super::open::{Opened, snapshot};
-use super::ownership::is_data_file;
 use crate::blocking::spawn_blocking;
 use crate::error::QueueError;
 use crate::log::entry::{Add, AddLine, decode_path};

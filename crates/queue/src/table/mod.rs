@@ -1,11 +1,13 @@
 //! A table as a whole: creating, opening, committing to, checkpointing and deleting it.
 
 pub(crate) mod access;
+pub(crate) mod bench_lock;
 pub(crate) mod checkpoint;
 pub(crate) mod clean;
 pub(crate) mod commit;
 pub(crate) mod create;
 pub(crate) mod identity;
+pub(crate) mod key_forms;
 pub(crate) mod live_files;
 pub(crate) mod objects;
 pub(crate) mod open;

@@ -2,35 +2,26 @@
 //! ([`is_made_by_s3mq`]) and the key has a form that s3mq writes there ([`form_of`]); see `docs/decisions/0008`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, future};
+use object_store::ObjectMeta;
 use object_store::path::Path;
-use object_store::{ObjectMeta, ObjectStoreExt};
 use serde_json::{Value, json};
-use uuid::Uuid;
 
 use super::access::{Access, is_created_by_s3mq};
+use super::key_forms::{Form, MAINTAINER, MARKER, form_of};
 use super::objects;
 use super::open::{metadata_of_checkpoint, open};
-use crate::error::{Foreign, Obstacle, QueueError};
-use crate::lease::{Lease, LeaseError};
+use crate::error::{Foreign, QueueError};
 use crate::log::announcement::table_of_announced;
 use crate::log::cleaned::CLEANED;
 use crate::log::entry::{ENGINE_INFO, Entry, Metadata, Protocol};
-use crate::log::file_names::is_log_file;
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::is_of_subscription;
-use crate::storage::{self, PREFLIGHT, StorageError, one_line};
+use crate::storage::{self, one_line};
 
-pub(crate) const MARKER: &str = "_s3mq/marker.json";
-/// The lease of the process that maintains the table (`retention`).
-pub(crate) const MAINTAINER: &str = "_s3mq/maintainer.json";
-/// The lease that keeps two benches from using the same prefix, and its duration without a renewal.
-const BENCH_LOCK: &str = ".s3mq-bench.lock";
-const BENCH_LEASE: Duration = Duration::from_secs(30);
 /// Foreign objects are counted up to this number. The message then says "at least".
 const MAX_COUNTED: u64 = 10_000;
 /// After this many foreign directories that have keys of our form, no more directories are checked.
@@ -93,30 +84,6 @@ pub async fn refuse_foreign(lake: &Lake, directories: &[String]) -> Result<(), Q
     refuse(lake, foreign)
 }
 
-/// Keeps other benches from using the prefix of `lake` until the lease is released; `holder` is shown to them. If another
-/// bench holds the lease, waits until that bench renews it, which is an error, or the lease runs out.
-pub async fn lock_prefix(lake: &Lake, holder: &str) -> Result<Lease, QueueError> {
-    lock_at(lake, lake.prefix().join(BENCH_LOCK), holder).await
-}
-
-async fn lock_at(lake: &Lake, lock: Path, holder: &str) -> Result<Lease, QueueError> {
-    let prefix = lock.as_ref().strip_suffix(BENCH_LOCK).unwrap_or_default().trim_end_matches('/').to_owned();
-    let lease = Lease::acquire(lake.store(), lock, holder, BENCH_LEASE).await;
-    let refused = lease.map_err(|error| match error {
-        LeaseError::Held { holder, .. } => {
-            format!("cannot lock {prefix} (held by {holder}): {}", Obstacle::LockHeld.with_remedy())
-        }
-        LeaseError::Foreign(_) => {
-            format!("cannot lock {prefix}: {error}; {}", Obstacle::LockUnusable.with_remedy())
-        }
-        LeaseError::NoConditions(_) => {
-            format!("cannot lock {prefix} again: {error}; {}", Obstacle::LockUnusable.with_remedy())
-        }
-        error => format!("cannot lock {prefix}: {error}"),
-    });
-    refused.map_err(|text| StorageError::Other(text).into())
-}
-
 /// Checks that we can write to a table, and that we may: s3mq created it, or `append_to_existing` is set.
 pub(crate) async fn check_writable(
     lake: &Lake,
@@ -167,56 +134,6 @@ pub async fn find_owned(lake: &Lake, nested: bool) -> Result<Owned, QueueError> 
     Ok(Owned { tables, foreign })
 }
 
-/// Keeps benches from using anything below the prefix of `lake`. Takes every lock that exists on a prefix above or below it
-/// and, if `whole`, the lock of the prefix itself in any case. Waits until the locks of killed benches run out. Fails if a
-/// running bench holds one.
-pub async fn lock_out_benches(lake: &Lake, whole: bool, holder: &str) -> Result<Vec<Lease>, QueueError> {
-    let mut locks = BTreeSet::new();
-    let segments: Vec<_> = lake.prefix().path().parts().collect();
-    for length in 1..=segments.len() {
-        let above = Path::from_iter(segments[..length].iter().cloned()).join(BENCH_LOCK);
-        if (whole && length == segments.len()) || is_visible(lake, &above).await? {
-            locks.insert(above);
-        }
-    }
-    // A listing may lack a lock, which is overwritten all the time. So it is also looked for above each table.
-    let mut unlisted = BTreeSet::new();
-    let mut listing = objects::list(lake, None);
-    let failed = |error| lake.failed(format!("LIST of {}", lake.describe()), &error);
-    while let Some(ObjectMeta { location: key, .. }) = listing.try_next().await.map_err(failed)? {
-        if key.filename() == Some(BENCH_LOCK) {
-            locks.insert(key);
-        } else if let Form::Ours(table) = form_of(&lake.relative(&key)) {
-            unlisted.extend(table.match_indices('/').map(|(end, _)| table[..end].to_owned()));
-        }
-    }
-    for lock in unlisted.iter().map(|above| lake.prefix().join(&format!("{above}/{BENCH_LOCK}"))) {
-        if !locks.contains(&lock) && is_visible(lake, &lock).await? {
-            locks.insert(lock);
-        }
-    }
-    let mut leases = Vec::new();
-    for lock in locks {
-        // No bench can work on a store that is too full for a lock.
-        leases.extend(lake.store().unless_full(lock_at(lake, lock, holder)).await.transpose()?);
-    }
-    Ok(leases)
-}
-
-/// Whether an object exists and may be read. Credentials for one prefix can't see the locks above it.
-async fn is_visible(lake: &Lake, key: &Path) -> Result<bool, QueueError> {
-    // One 404 proves nothing.
-    for _ in 0..2 {
-        match lake.store().objects().get(key).await {
-            Ok(_) => return Ok(true),
-            Err(object_store::Error::NotFound { .. }) => {}
-            Err(object_store::Error::PermissionDenied { .. }) => break,
-            Err(error) => return Err(lake.failed(format!("GET of {}", lake.describe_key(key)), &error)),
-        }
-    }
-    Ok(false)
-}
-
 /// Whether s3mq has anything in the directory of `lake`, and the other objects there. Fails with [`QueueError::Foreign`]
 /// if there are only others.
 pub(crate) async fn own_directory(lake: &Lake) -> Result<(bool, Option<Foreign>), QueueError> {
@@ -224,11 +141,6 @@ pub(crate) async fn own_directory(lake: &Lake) -> Result<(bool, Option<Foreign>)
     let is_ours = found.by_directory.contains_key("") && is_ours(lake, "", &found.with_tables).await?;
     let foreign = found.foreign_to_this_directory(is_ours);
     if is_ours { Ok((true, foreign)) } else { refuse(lake, foreign).map(|()| (false, None)) }
-}
-
-/// Whether a relative key has a form that s3mq writes in a table's own directory.
-pub(crate) fn is_of_this_directory(key: &str) -> bool {
-    form_of(key) == Form::Ours("")
 }
 
 /// Whether the objects of our form in a directory below `lake` are ours. The names of leases and of announced files show
@@ -368,111 +280,4 @@ pub(crate) async fn delete(
     let deleted = lake.store().objects().delete_stream(keys);
     let deleted = deleted.try_fold(0, |count, _| future::ready(Ok(count + 1))).await;
     deleted.map_err(|error| lake.failed(format!("DELETE of objects in {}", lake.describe()), &error))
-}
-
-/// Whose an object may be, judging by the form of its key.
-#[derive(Debug, PartialEq, Eq)]
-enum Form<'a> {
-    /// It is s3mq's if this directory is.
-    Ours(&'a str),
-    /// A preflight object or the lock of a bench. Nobody else uses such names.
-    Temporary,
-    Foreign,
-}
-
-/// The form of a key, which is relative to the surveyed prefix.
-fn form_of(key: &str) -> Form<'_> {
-    let (directory, name) = key.rsplit_once('/').unwrap_or(("", key));
-    let (parent, last) = directory.rsplit_once('/').unwrap_or(("", directory));
-    if name == BENCH_LOCK
-        || (last == PREFLIGHT && is_uuid(name))
-        || (parent.rsplit('/').next() == Some(PREFLIGHT) && is_uuid(last))
-    {
-        return Form::Temporary;
-    }
-    if last == "_delta_log" && is_log_file(name) {
-        return Form::Ours(parent);
-    }
-    let beside = key.strip_prefix("_s3mq/").map(|name| ("", name)).or_else(|| key.split_once("/_s3mq/"));
-    if let Some((directory, name)) = beside {
-        let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-        // The marker, the objects of retention and of subscriptions, and what the plain loops of `benches/layers` write.
-        let is_ours = [MARKER, MAINTAINER, CLEANED].contains(&format!("_s3mq/{name}").as_str())
-            || is_of_subscription(name)
-            || name.strip_prefix("index/").is_some_and(is_number)
-            || name.strip_prefix("data-").is_some_and(is_number);
-        return if is_ours { Form::Ours(directory) } else { Form::Foreign };
-    }
-    if let Some(table) = table_of_announced(key) {
-        return Form::Ours(table);
-    }
-    if has_id(name) { Form::Ours(directory) } else { Form::Foreign }
-}
-
-/// Whether a key, relative to a table's directory, is that of one of our data files.
-pub(crate) fn is_data_file(key: &str) -> bool {
-    has_id(key) || table_of_announced(key) == Some("")
-}
-
-/// Whether a name has the form `part-UUID.parquet`, that of data files that aren't announced for a group commit.
-fn has_id(name: &str) -> bool {
-    name.strip_prefix("part-").and_then(|name| name.strip_suffix(".parquet")).is_some_and(is_uuid)
-}
-
-/// Whether the text is a UUID in the only form that we write: lower case, with hyphens.
-fn is_uuid(text: &str) -> bool {
-    Uuid::try_parse(text).is_ok_and(|id| id.hyphenated().to_string() == text)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const ID: &str = "3f0e9a52-8c1e-4a57-9d3c-0b7a3f0e9a52";
-
-    #[test]
-    fn keys_of_our_form_are_distinguished_from_others() {
-        for (key, directory) in [
-            ("part-ID.parquet", ""),
-            ("a/b/part-ID.parquet", "a/b"),
-            ("_delta_log/00000000000000000000.json", ""),
-            ("a/_delta_log/00000000000000000010.checkpoint.parquet", "a"),
-            ("_delta_log/_last_checkpoint", ""),
-            ("_s3mq/marker.json", ""),
-            ("a/batches/00000000000000000007_0000002a_3_ID_0_10_900_1_2_3.parquet", "a"),
-            ("a/_s3mq/maintainer.json", "a"),
-            ("a/_s3mq/subscriptions/billing/cursor.json", "a"),
-            ("a/b/_s3mq/index/00000000000000000000", "a/b"),
-        ] {
-            assert_eq!(form_of(&key.replace("ID", ID)), Form::Ours(directory), "{key}");
-        }
-        for key in [".s3mq-bench.lock", ".s3mq-preflight/ID", "a/.s3mq-preflight/ID/put-3"] {
-            assert_eq!(form_of(&key.replace("ID", ID)), Form::Temporary, "{key}");
-        }
-        for key in [
-            "",
-            "report.txt",
-            "part-1.parquet",
-            "part-3f0e9a528c1e4a579d3c0b7a3f0e9a52.parquet",
-            "_delta_log/00000000000000000000.json.bak",
-            "part-00000-ID-c000.snappy.parquet",
-            "part-ID.parquet.crc",
-            "xpart-ID.parquet",
-            "_delta_log",
-            "_delta_log/notes.txt",
-            "_delta_log/0.json",
-            "_delta_log/a/00000000000000000000.json",
-            "x_delta_log/00000000000000000000.json",
-            "_s3mq",
-            "_s3mq/notes.txt",
-            "_s3mq/subscriptions/billing/notes.txt",
-            "_s3mq/subscriptions/a/b/cursor.json",
-            "batches/notes.parquet",
-            "_s3mq/index/a",
-            "x_s3mq/marker.json",
-            ".s3mq-preflight/mine",
-        ] {
-            assert_eq!(form_of(&key.replace("ID", ID)), Form::Foreign, "{key}");
-        }
-    }
 }

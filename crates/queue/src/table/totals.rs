@@ -13,7 +13,7 @@ use parquet::arrow::arrow_reader::{ArrowReaderOptions, ParquetRecordBatchReaderB
 use uuid::Uuid;
 
 use super::checkpoint::last_checkpoint;
-use super::ownership::is_data_file;
+use super::key_forms::is_data_file;
 use crate::blocking::off_the_runtime;
 use crate::error::QueueError;
 use crate::log::file_names::{checkpoint_name, version_of_log_file};

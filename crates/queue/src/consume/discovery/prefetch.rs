@@ -12,7 +12,7 @@ use crate::log::data_files::predictable_name;
 use crate::log::entry::{Entry, ProducerEpoch};
 use crate::log::lake::Lake;
 use crate::storage::Created;
-use crate::table::ownership::is_data_file;
+use crate::table::key_forms::is_data_file;
 
 /// Limits of what is held beside the consumer's in-flight limits.
 const MAX_FILES: usize = 64;

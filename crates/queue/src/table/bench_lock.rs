@@ -1,0 +1,92 @@
+//! The lease that keeps two benches from using the same prefix.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::TryStreamExt;
+use object_store::path::Path;
+use object_store::{ObjectMeta, ObjectStoreExt};
+
+use super::key_forms::{BENCH_LOCK, Form, form_of};
+use super::objects;
+use crate::error::{Obstacle, QueueError};
+use crate::lease::{Lease, LeaseError};
+use crate::log::lake::Lake;
+use crate::storage::StorageError;
+
+/// Its duration without a renewal.
+const BENCH_LEASE: Duration = Duration::from_secs(30);
+
+/// Keeps other benches from using the prefix of `lake` until the lease is released; `holder` is shown to them. If another
+/// bench holds the lease, waits until that bench renews it, which is an error, or the lease runs out.
+pub async fn lock_prefix(lake: &Lake, holder: &str) -> Result<Lease, QueueError> {
+    lock_at(lake, lake.prefix().join(BENCH_LOCK), holder).await
+}
+
+async fn lock_at(lake: &Lake, lock: Path, holder: &str) -> Result<Lease, QueueError> {
+    let prefix = lock.as_ref().strip_suffix(BENCH_LOCK).unwrap_or_default().trim_end_matches('/').to_owned();
+    let lease = Lease::acquire(lake.store(), lock, holder, BENCH_LEASE).await;
+    let refused = lease.map_err(|error| match error {
+        LeaseError::Held { holder, .. } => {
+            format!("cannot lock {prefix} (held by {holder}): {}", Obstacle::LockHeld.with_remedy())
+        }
+        LeaseError::Foreign(_) => {
+            format!("cannot lock {prefix}: {error}; {}", Obstacle::LockUnusable.with_remedy())
+        }
+        LeaseError::NoConditions(_) => {
+            format!("cannot lock {prefix} again: {error}; {}", Obstacle::LockUnusable.with_remedy())
+        }
+        error => format!("cannot lock {prefix}: {error}"),
+    });
+    refused.map_err(|text| StorageError::Other(text).into())
+}
+
+/// Keeps benches from using anything below the prefix of `lake`. Takes every lock that exists on a prefix above or below it
+/// and, if `whole`, the lock of the prefix itself in any case. Waits until the locks of killed benches run out. Fails if a
+/// running bench holds one.
+pub async fn lock_out_benches(lake: &Lake, whole: bool, holder: &str) -> Result<Vec<Lease>, QueueError> {
+    let mut locks = BTreeSet::new();
+    let segments: Vec<_> = lake.prefix().path().parts().collect();
+    for length in 1..=segments.len() {
+        let above = Path::from_iter(segments[..length].iter().cloned()).join(BENCH_LOCK);
+        if (whole && length == segments.len()) || is_visible(lake, &above).await? {
+            locks.insert(above);
+        }
+    }
+    // A listing may lack a lock, which is overwritten all the time. So it is also looked for above each table.
+    let mut unlisted = BTreeSet::new();
+    let mut listing = objects::list(lake, None);
+    let failed = |error| lake.failed(format!("LIST of {}", lake.describe()), &error);
+    while let Some(ObjectMeta { location: key, .. }) = listing.try_next().await.map_err(failed)? {
+        if key.filename() == Some(BENCH_LOCK) {
+            locks.insert(key);
+        } else if let Form::Ours(table) = form_of(&lake.relative(&key)) {
+            unlisted.extend(table.match_indices('/').map(|(end, _)| table[..end].to_owned()));
+        }
+    }
+    for lock in unlisted.iter().map(|above| lake.prefix().join(&format!("{above}/{BENCH_LOCK}"))) {
+        if !locks.contains(&lock) && is_visible(lake, &lock).await? {
+            locks.insert(lock);
+        }
+    }
+    let mut leases = Vec::new();
+    for lock in locks {
+        // No bench can work on a store that is too full for a lock.
+        leases.extend(lake.store().unless_full(lock_at(lake, lock, holder)).await.transpose()?);
+    }
+    Ok(leases)
+}
+
+/// Whether an object exists and may be read. Credentials for one prefix can't see the locks above it.
+async fn is_visible(lake: &Lake, key: &Path) -> Result<bool, QueueError> {
+    // One 404 proves nothing.
+    for _ in 0..2 {
+        match lake.store().objects().get(key).await {
+            Ok(_) => return Ok(true),
+            Err(object_store::Error::NotFound { .. }) => {}
+            Err(object_store::Error::PermissionDenied { .. }) => break,
+            Err(error) => return Err(lake.failed(format!("GET of {}", lake.describe_key(key)), &error)),
+        }
+    }
+    Ok(false)
+}

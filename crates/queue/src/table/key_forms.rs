@@ -1,0 +1,126 @@
+//! The forms of the keys that s3mq writes.
+
+use uuid::Uuid;
+
+use crate::log::announcement::table_of_announced;
+use crate::log::cleaned::CLEANED;
+use crate::log::file_names::is_log_file;
+use crate::log::subscription_keys::is_of_subscription;
+use crate::storage::PREFLIGHT;
+
+pub(crate) const MARKER: &str = "_s3mq/marker.json";
+/// The lease of the process that maintains the table (`retention`).
+pub(crate) const MAINTAINER: &str = "_s3mq/maintainer.json";
+pub(super) const BENCH_LOCK: &str = ".s3mq-bench.lock";
+
+/// Whose an object may be, judging by the form of its key.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Form<'a> {
+    /// It is s3mq's if this directory is.
+    Ours(&'a str),
+    /// A preflight object or the lock of a bench. Nobody else uses such names.
+    Temporary,
+    Foreign,
+}
+
+/// The form of a key, which is relative to the surveyed prefix.
+pub(super) fn form_of(key: &str) -> Form<'_> {
+    let (directory, name) = key.rsplit_once('/').unwrap_or(("", key));
+    let (parent, last) = directory.rsplit_once('/').unwrap_or(("", directory));
+    if name == BENCH_LOCK
+        || (last == PREFLIGHT && is_uuid(name))
+        || (parent.rsplit('/').next() == Some(PREFLIGHT) && is_uuid(last))
+    {
+        return Form::Temporary;
+    }
+    if last == "_delta_log" && is_log_file(name) {
+        return Form::Ours(parent);
+    }
+    let beside = key.strip_prefix("_s3mq/").map(|name| ("", name)).or_else(|| key.split_once("/_s3mq/"));
+    if let Some((directory, name)) = beside {
+        let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+        // The marker, the objects of retention and of subscriptions, and what the plain loops of `benches/layers` write.
+        let is_ours = [MARKER, MAINTAINER, CLEANED].contains(&format!("_s3mq/{name}").as_str())
+            || is_of_subscription(name)
+            || name.strip_prefix("index/").is_some_and(is_number)
+            || name.strip_prefix("data-").is_some_and(is_number);
+        return if is_ours { Form::Ours(directory) } else { Form::Foreign };
+    }
+    if let Some(table) = table_of_announced(key) {
+        return Form::Ours(table);
+    }
+    if has_id(name) { Form::Ours(directory) } else { Form::Foreign }
+}
+
+/// Whether a relative key has a form that s3mq writes in a table's own directory.
+pub(crate) fn is_of_this_directory(key: &str) -> bool {
+    form_of(key) == Form::Ours("")
+}
+
+/// Whether a key, relative to a table's directory, is that of one of our data files.
+pub(crate) fn is_data_file(key: &str) -> bool {
+    has_id(key) || table_of_announced(key) == Some("")
+}
+
+/// Whether a name has the form `part-UUID.parquet`, that of data files that aren't announced for a group commit.
+fn has_id(name: &str) -> bool {
+    name.strip_prefix("part-").and_then(|name| name.strip_suffix(".parquet")).is_some_and(is_uuid)
+}
+
+/// Whether the text is a UUID in the only form that we write: lower case, with hyphens.
+fn is_uuid(text: &str) -> bool {
+    Uuid::try_parse(text).is_ok_and(|id| id.hyphenated().to_string() == text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ID: &str = "3f0e9a52-8c1e-4a57-9d3c-0b7a3f0e9a52";
+
+    #[test]
+    fn keys_of_our_form_are_distinguished_from_others() {
+        for (key, directory) in [
+            ("part-ID.parquet", ""),
+            ("a/b/part-ID.parquet", "a/b"),
+            ("_delta_log/00000000000000000000.json", ""),
+            ("a/_delta_log/00000000000000000010.checkpoint.parquet", "a"),
+            ("_delta_log/_last_checkpoint", ""),
+            ("_s3mq/marker.json", ""),
+            ("a/batches/00000000000000000007_0000002a_3_ID_0_10_900_1_2_3.parquet", "a"),
+            ("a/_s3mq/maintainer.json", "a"),
+            ("a/_s3mq/subscriptions/billing/cursor.json", "a"),
+            ("a/b/_s3mq/index/00000000000000000000", "a/b"),
+        ] {
+            assert_eq!(form_of(&key.replace("ID", ID)), Form::Ours(directory), "{key}");
+        }
+        for key in [".s3mq-bench.lock", ".s3mq-preflight/ID", "a/.s3mq-preflight/ID/put-3"] {
+            assert_eq!(form_of(&key.replace("ID", ID)), Form::Temporary, "{key}");
+        }
+        for key in [
+            "",
+            "report.txt",
+            "part-1.parquet",
+            "part-3f0e9a528c1e4a579d3c0b7a3f0e9a52.parquet",
+            "_delta_log/00000000000000000000.json.bak",
+            "part-00000-ID-c000.snappy.parquet",
+            "part-ID.parquet.crc",
+            "xpart-ID.parquet",
+            "_delta_log",
+            "_delta_log/notes.txt",
+            "_delta_log/0.json",
+            "_delta_log/a/00000000000000000000.json",
+            "x_delta_log/00000000000000000000.json",
+            "_s3mq",
+            "_s3mq/notes.txt",
+            "_s3mq/subscriptions/billing/notes.txt",
+            "_s3mq/subscriptions/a/b/cursor.json",
+            "batches/notes.parquet",
+            "_s3mq/index/a",
+            "x_s3mq/marker.json",
+            ".s3mq-preflight/mine",
+        ] {
+            assert_eq!(form_of(&key.replace("ID", ID)), Form::Foreign, "{key}");
+        }
+    }
+}
