@@ -1,0 +1,114 @@
+//! Finds the version of a time.
+//!
+//! An entry has two times. Its writer's survives a copy of the table, but is from before the PUT, and that clock may be wrong.
+//! The store's is of one clock, but has whole seconds. An entry counts from the end of the store's second, or from its
+//! writer's time if that is later, so that nothing is missed. A writer whose clock is fast puts the times out of order, so
+//! the search looks back from what it found.
+
+use super::{BeforeOldest, ResolvedStart, StartAt, millis, system_time, unix_ms};
+use crate::consume::consumer::Start;
+use crate::error::QueueError;
+use crate::log::entries::{Entries, ReadEntry, latest_version, search};
+use crate::log::lake::Lake;
+
+/// Stores refuse a writer whose clock is further off. If the store's time of an entry is later still, it is that of a copy.
+const MAX_SKEW_MS: i64 = 15 * 60_000;
+/// The search ends when this many versions in a row are older than the time.
+const LOOK_BACK: u64 = 128;
+
+impl StartAt {
+    /// Searches the log if this is a time or an age, in about 15 round trips for 100,000 versions. Otherwise it sends no
+    /// request.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn resolve(self, lake: &Lake) -> Result<ResolvedStart, QueueError> {
+        let at = |start| Ok(ResolvedStart { start, before_oldest: None });
+        let oldest = match self {
+            Self::Earliest => return at(Start::Earliest),
+            Self::Latest => return at(Start::Latest),
+            Self::Version(version) => return at(Start::Version(version)),
+            Self::Time(_) | Self::Age(_) => lake.oldest_version().await?,
+        };
+        let Some(oldest) = oldest else { return at(Start::Earliest) };
+        // The store's time is known from its answers so far.
+        let time_ms = match self {
+            Self::Time(time) => unix_ms(time),
+            Self::Age(age) => earliest_now_ms(lake).saturating_sub(millis(age)),
+            _ => i64::MIN,
+        };
+        if time_ms > lake.store().now_ms().saturating_add(MAX_SKEW_MS) {
+            tracing::warn!("{self} is in the future; it counts as now");
+        }
+        let first = Box::pin(first_since(lake, oldest, time_ms)).await?;
+        if first > oldest {
+            // The log may have been cleaned during the search.
+            if lake.read_entry(first - 1).await?.is_none() && lake.oldest_version().await? > Some(oldest) {
+                return Box::pin(self.resolve(lake)).await;
+            }
+            return at(Start::Version(first));
+        }
+        let read = lake.read_backlog_entry(oldest).await?;
+        // If it was cleaned away just now, its time is unknown.
+        let committed_ms =
+            read.bytes.as_ref().map_or(time_ms, |_| stamp_ms(&read).unwrap_or(read.written_ms));
+        let before_oldest =
+            system_time(committed_ms).map(|committed| BeforeOldest { version: oldest, committed });
+        Ok(ResolvedStart { start: Start::Earliest, before_oldest })
+    }
+}
+
+/// The store's time, or up to a second earlier. Its answers have whole seconds, and this host's clock gives the rest unless
+/// it is ahead.
+fn earliest_now_ms(lake: &Lake) -> i64 {
+    let now_ms = lake.store().now_ms();
+    now_ms - (s3mq_clock::wall_us() / 1_000 - now_ms).clamp(0, 1_000)
+}
+
+/// The first version that counts from `time_ms` or later, or the one after the latest.
+async fn first_since(lake: &Lake, oldest: u64, time_ms: i64) -> Result<u64, QueueError> {
+    let is_since = |read: &ReadEntry| read.bytes.is_some() && counts_from_ms(read) >= time_ms;
+    let end = latest_version(lake, oldest).await? + 1;
+    let mut first = search(lake, oldest..end, is_since).await?;
+    // The last version before `first` with rows that the store has received since that time, and that counts as older.
+    let (mut unread, mut copied) = (first, None);
+    while unread > oldest.max(first.saturating_sub(LOOK_BACK)) {
+        let versions = oldest.max(first.saturating_sub(LOOK_BACK))..unread;
+        unread = versions.start;
+        let mut before = Entries::new(lake, versions.rev());
+        while let Some(read) = before.next().await? {
+            // A gap may hide messages since that time. The consumer is to meet it, and report it.
+            if is_since(&read) || (read.bytes.is_none() && read.version + 1 == first) {
+                (first, copied) = (read.version, None);
+            } else if stored_by_ms(&read) >= time_ms
+                && matches!(read.parse(), Ok(Some(entry)) if !entry.adds.is_empty())
+            {
+                copied = copied.or(Some(read.version));
+            }
+        }
+    }
+    if let Some(version) = copied {
+        tracing::warn!(
+            "{}: the start leaves out version {version} and those before it, although the store received it after the start time: its \
+             writer's time is over 15 minutes earlier, as in a copy of the table; if that clock was wrong, start earlier",
+            lake.describe()
+        );
+    }
+    Ok(first)
+}
+
+fn stamp_ms(read: &ReadEntry) -> Option<i64> {
+    read.parse().ok()??.committed_ms
+}
+
+/// The latest time at which the store may have received an entry.
+fn stored_by_ms(read: &ReadEntry) -> i64 {
+    read.written_ms + 999
+}
+
+fn counts_from_ms(read: &ReadEntry) -> i64 {
+    match stamp_ms(read) {
+        Some(stamp_ms) if read.written_ms.saturating_sub(stamp_ms) > MAX_SKEW_MS => stamp_ms,
+        stamp_ms => stamp_ms.unwrap_or(0).max(stored_by_ms(read)),
+    }
+}
