@@ -17,7 +17,9 @@ use parking_lot::Mutex;
 
 use self::login::{Login, Turn};
 use super::config::{Config, Credentials, login_command};
-use super::error::{StorageError, chain, one_line};
+use super::error::StorageError;
+use super::error_text::chain;
+use super::outcome::one_line;
 use super::remedy::Remedy;
 use super::variables::Variables;
 

@@ -1,17 +1,15 @@
 //! What can go wrong with a store, in one line that says what to do about it.
 
 use std::error::Error;
-use std::io;
 
 use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
-use rustix::io::Errno;
 use url::{Position, Url};
 
 use super::config::Config;
+use super::error_text::{compact, is_out_of_files};
 use super::mismatch::Mismatch;
+use super::outcome::{Outcome, RequestFailed, is_not_now, one_line, refusal};
 use super::remedy::Remedy;
-use super::retry::{Outcome, RequestFailed, is_not_now};
-use super::xml::ErrorBody;
 
 /// A failure of the store; its text is one line.
 #[derive(Debug, thiserror::Error)]
@@ -240,113 +238,9 @@ impl StorageError {
     }
 }
 
-/// The store's reason for refusing a request, and what helps.
-pub(super) fn refusal(method: &str, answer: &Outcome, has_sessions: bool) -> String {
-    let said =
-        Some(answer.said()).filter(|said| !said.is_empty()).unwrap_or_else(|| "no reason given".to_owned());
-    let status = answer.status.unwrap_or_default();
-    // These causes have no code of their own.
-    let mentions = |words: [&str; 2]| words.iter().any(|word| said.to_lowercase().contains(word));
-    let advice = match method {
-        "PUT" if mentions(["content-md5", "checksum"]) => {
-            "; if the bucket requires checksums, set AWS_CHECKSUM_ALGORITHM=SHA256"
-        }
-        "PUT" if mentions(["encrypt", "kms"]) => {
-            "; check AWS_SERVER_SIDE_ENCRYPTION, AWS_SSE_KMS_KEY_ID and the permission to use that key"
-        }
-        _ if !answer.is_denied() => "",
-        _ if has_sessions => {
-            "; the policy must allow s3express:CreateSession, in ReadWrite mode for a writer"
-        }
-        "PUT" => {
-            "; the policy must allow s3:PutObject there, and if it requires encryption, set AWS_SERVER_SIDE_ENCRYPTION"
-        }
-        "GET" => "; the policy must allow s3:GetObject there, and s3:ListBucket to see that a key is absent",
-        "LIST" => "; the policy must allow s3:ListBucket for that prefix",
-        "DELETE" => "; the policy must allow s3:DeleteObject there",
-        _ => "; the policy must allow that",
-    };
-    let verdict = if answer.is_denied() { "access denied" } else { "refused" };
-    format!("{verdict} (status {status}, {said}){advice}")
-}
-
-/// An error and its causes, including those that an [`io::Error`] wraps, which its `source` skips.
-pub(super) fn chain<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
-    std::iter::successors(Some(error), |&cause| match cause.downcast_ref().and_then(io::Error::get_ref) {
-        Some(wrapped) => Some(wrapped),
-        None => cause.source(),
-    })
-}
-
-/// Whether this process or the system has run out of file descriptors.
-pub(super) fn is_out_of_files(error: &(dyn Error + 'static)) -> bool {
-    let mut numbers = chain(error).filter_map(|cause| cause.downcast_ref::<io::Error>()?.raw_os_error());
-    numbers.any(|number| [Errno::MFILE, Errno::NFILE].map(Errno::raw_os_error).contains(&number))
-}
-
-/// An error and its causes on one line. Each cause is named once, backtraces are left out (delta-rs's kernel adds one), and
-/// an S3 error body is reduced to its code and message.
-pub fn one_line(error: &(dyn Error + 'static)) -> String {
-    // The client's own words around a failed request add nothing.
-    if error.is::<object_store::Error>()
-        && let Some(failed) = RequestFailed::among_causes(error)
-    {
-        return compact(&failed.to_string());
-    }
-    let mut text = compact(&error.to_string());
-    let mut source = error.source();
-    while let Some(cause) = source {
-        let cause_text = compact(&cause.to_string());
-        if !text.contains(&cause_text) {
-            text = format!("{text}: {cause_text}");
-        }
-        source = cause.source();
-    }
-    text
-}
-
-pub(super) fn compact(text: &str) -> String {
-    // A backtrace begins with the line of its frame 0.
-    let frame = |line: &&str| line.starts_with(' ') && line.trim_start().starts_with("0: ");
-    let text = match text.lines().find(frame) {
-        Some(line) => &text[..line.as_ptr() as usize - text.as_ptr() as usize],
-        None => text,
-    };
-    let ErrorBody { code, message, .. } = ErrorBody::of(text);
-    let text = match (text.find("<?xml").or_else(|| text.find("<Error>")), code) {
-        (Some(start), Some(code)) => {
-            let message = message.unwrap_or_default();
-            let end = text.rfind("</Error>").map_or(text.len(), |at| at + "</Error>".len());
-            format!("{}{code} {message}{}", &text[..start], &text[end..])
-        }
-        _ => text.to_owned(),
-    };
-    let text = without_html(&text).replace(char::is_control, " ");
-    text.split_whitespace().collect::<Vec<_>>().join(" ")
-}
-
-/// Drops the tags of a proxy's error page.
-fn without_html(text: &str) -> String {
-    let lowercase = text.to_ascii_lowercase();
-    let start = lowercase.find("<!doctype html").or_else(|| lowercase.find("<html"));
-    let (before, page) = text.split_at(start.unwrap_or(text.len()));
-    let words = page.split('<').filter_map(|tagged| Some(tagged.split_once('>')?.1));
-    words.fold(before.to_owned(), |all, words| all + " " + words)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[derive(Debug, thiserror::Error)]
-    #[error("outer: {0}")]
-    struct Outer(#[source] std::io::Error);
-
-    #[test]
-    fn causes_are_said_once_and_on_one_line() {
-        let error = Outer(std::io::Error::other("a\n  cause"));
-        assert_eq!(one_line(&error), "outer: a cause");
-    }
 
     #[test]
     fn credentials_that_renew_themselves_are_advised_where_there_are_any() {
@@ -373,25 +267,5 @@ mod tests {
             assert_eq!(diagnosis.remedy, remedy, "{body}");
             assert!(remedy.is_none() || diagnosis.error.to_string().contains(region), "{}", diagnosis.error);
         }
-    }
-
-    #[test]
-    fn an_error_page_becomes_plain_text() {
-        assert_eq!(compact("413: <HTML><h1>Too\x07large</h1><hr>nginx</HTML>"), "413: Too large nginx");
-    }
-
-    #[test]
-    fn a_backtrace_is_left_out() {
-        let error = Outer(std::io::Error::other(
-            "a cause\n   0: std::backtrace::create\n             at lib.rs:331:13\n",
-        ));
-        assert_eq!(one_line(&error), "outer: a cause");
-        assert_eq!(compact("at 10: none"), "at 10: none");
-    }
-
-    #[test]
-    fn an_error_body_is_cut_to_code_and_message() {
-        let body = "status 403: <?xml version=\"1.0\"?>\n<Error><Code>AccessDenied</Code><Message>No way</Message><HostId>x</HostId></Error> at the end";
-        assert_eq!(compact(body), "status 403: AccessDenied No way at the end");
     }
 }

@@ -16,6 +16,7 @@ use serde::Deserialize;
 use tokio::time::Instant;
 
 use super::config::Config;
+use super::outcome::{Outcome, note};
 use super::xml::ErrorBody;
 
 /// A session lasts five minutes. It is renewed well before, in the background, and not used in its last seconds.
@@ -119,7 +120,7 @@ impl SessionSigner {
         let mut request = http::Request::get(url).body(HttpRequestBody::empty()).map_err(failed)?;
         let own_keys = self.credentials.get_credential().await.map_err(|error| {
             // They have expired, which ends the requests to other buckets at once too.
-            super::retry::note(super::retry::Outcome { status: Some(400), ..Default::default() });
+            note(Outcome { status: Some(400), ..Default::default() });
             failed(error)
         })?;
         self.sign(&mut request, &own_keys);
@@ -128,10 +129,10 @@ impl SessionSigner {
             return Err(NoSession::Refused(Box::new(answer)));
         }
         // If the body breaks off, the request that waits has had no answer, and is retried.
-        super::retry::note(Default::default());
+        note(Default::default());
         let body = answer.into_body().bytes().await.map_err(NoSession::Failed)?;
         let Ok(Answer { credentials }) = quick_xml::de::from_reader(&body[..]) else {
-            super::retry::note(super::retry::Outcome { status: Some(501), ..Default::default() });
+            note(Outcome { status: Some(501), ..Default::default() });
             let problem =
                 "the answer to CreateSession has no keys; only a directory bucket's name may end in --x-s3";
             return Err(failed(std::io::Error::other(problem)));

@@ -140,7 +140,7 @@ impl Store {
     where
         F: Future<Output = Result<T, E>> + Send + 'static,
     {
-        let (hedging, sent) = (&self.requests.hedging, Instant::now());
+        let (hedging, sent) = (&self.state.hedging, Instant::now());
         let mut first = Box::pin(send(false));
         let Some(class) = SIZE_CLASSES.iter().position(|most| bytes <= *most) else {
             return Ok((first.await?, false));
@@ -181,12 +181,12 @@ impl Store {
 
     /// Waits for the PUTs that lost to another one, so that no object appears after the caller has ended.
     pub(crate) async fn hedged_puts_ended(&self) {
-        self.requests.hedging.losing_puts.closed().await;
+        self.state.hedging.losing_puts.closed().await;
     }
 
     /// The median time of recent small GETs; `None` while there were too few.
     pub(crate) fn usual_get(&self) -> Option<Duration> {
-        self.requests.hedging.recent[Hedge::Get as usize][0].lock().percentiles.map(|(p50, _)| p50)
+        self.state.hedging.recent[Hedge::Get as usize][0].lock().percentiles.map(|(p50, _)| p50)
     }
 }
 
@@ -227,7 +227,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn nothing_is_hedged_after_a_failure_if_switched_off_or_if_large() {
         let store = warmed_up(Hedge::Get, 1).await;
-        store.requests.hedging.failed();
+        store.state.hedging.failed();
         assert!(!request(&store, Hedge::Get, 1, 900).await);
         tokio::time::sleep(PAUSE_AFTER_A_FAILURE).await;
         assert!(request(&store, Hedge::Get, 1, 900).await);

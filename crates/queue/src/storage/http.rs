@@ -4,6 +4,7 @@
 //! client as `object_store` ([`Borrowed`]).
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use aws_sdk_s3::primitives::SdkBody;
 use aws_smithy_http_client::proxy::ProxyConfig;
@@ -21,37 +22,10 @@ use aws_smithy_runtime_api::shared::IntoShared;
 use bytes::Bytes;
 use object_store::client::{HttpClient, HttpErrorKind};
 use rand::seq::SliceRandom;
-use reqwest::Certificate;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 
-use super::config::Config;
+use super::config::{Config, Trust};
 use super::error::StorageError;
-
-/// Which server certificates are trusted.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum Trust {
-    /// Those signed by a certificate authority that the system trusts.
-    #[default]
-    System,
-    /// Also those signed by these authorities: the bytes of a PEM file.
-    Also(Arc<[u8]>),
-    /// All of them: nothing checks that the server is the store.
-    Anyone,
-}
-
-impl Trust {
-    /// The certificate authorities that are trusted besides the system's. Fails with what is wrong with the PEM file.
-    pub(super) fn authorities(&self) -> Result<Vec<Certificate>, String> {
-        let Self::Also(pem) = self else {
-            return Ok(Vec::new());
-        };
-        match Certificate::from_pem_bundle(pem) {
-            Ok(found) if found.is_empty() => Err("it has no certificate in PEM form".to_owned()),
-            Ok(found) => Ok(found),
-            Err(error) => Err(super::one_line(&error)),
-        }
-    }
-}
 
 /// Returns the client of a simulated store.
 #[cfg(test)]
@@ -73,12 +47,15 @@ pub(super) fn client(config: &Config) -> Result<HttpClient, StorageError> {
 }
 
 /// The HTTP client for notifications, whose answers have no end.
-pub(super) async fn stream_client(config: Arc<Config>) -> Result<HttpClient, StorageError> {
+pub(super) async fn stream_client(
+    config: Arc<Config>,
+    read_timeout: Duration,
+) -> Result<HttpClient, StorageError> {
     #[cfg(test)]
     if let Some(simulated) = simulated(&config) {
         return Ok(simulated);
     }
-    let builder = reqwest::Client::builder().read_timeout(super::notifications::SILENCE);
+    let builder = reqwest::Client::builder().read_timeout(read_timeout);
     // Reading the system's certificates takes many milliseconds, and messages may be under way.
     let builder = builder.tls_built_in_root_certs(!config.plain_http());
     let built = tokio::task::spawn_blocking(move || build(&config, builder)).await;

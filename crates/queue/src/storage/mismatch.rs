@@ -5,7 +5,7 @@ use std::fmt;
 
 use rustls::{CertificateError, InvalidMessage};
 
-use super::error::chain;
+use super::error_text::chain;
 use super::remedy::Remedy;
 
 /// What TLS servers answer to plain HTTP, with no code for it: those written in Go, nginx, Apache.

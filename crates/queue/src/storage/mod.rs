@@ -7,20 +7,23 @@ mod admin;
 mod availability;
 mod causes;
 mod config;
+mod connection;
 mod counting;
 mod credentials;
 mod error;
+mod error_text;
 mod express;
 mod hedge;
 mod http;
 mod lake_path;
-mod listing;
 mod mismatch;
 mod notifications;
 mod observed_reads;
+mod outcome;
 mod preflight;
 mod purpose;
 pub mod remedy;
+mod requests;
 mod retry;
 mod round_trips;
 mod store_clock;
@@ -33,7 +36,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use self::counting::{CountingInterceptor, CountingService, RequestCounts};
+use self::connection::ConnectionState;
+use self::counting::{CountingInterceptor, CountingService};
 use self::retry::RetryingStore;
 use aws_sdk_s3::config::{
     BehaviorVersion, IdentityCache, Region, RequestChecksumCalculation, StalledStreamProtectionConfig,
@@ -45,24 +49,25 @@ use object_store::{ClientOptions, ObjectStore, RetryConfig};
 pub use admin::Admin;
 pub use availability::{Availability, AvailableTime, Outage, StoreStalls};
 pub(crate) use causes::Cause;
-pub use config::{Addressing, Backend, Config, ConfigError, Credentials, Overrides};
-pub use counting::{RequestBreakdown, RequestRow, Requests};
+pub use config::{Addressing, Backend, Config, ConfigError, Credentials, Overrides, Trust};
+pub use error::StorageError;
 pub(crate) use error::{CHECK, Diagnosis};
-pub use error::{StorageError, one_line};
 pub(crate) use hedge::Hedge;
 #[cfg(test)]
 pub(crate) use http::SIMULATED;
-pub use http::Trust;
 pub use lake_path::{LakePath, Prefix};
 pub(crate) use notifications::Created;
 pub(crate) use observed_reads::{ObservedReads, ReadObserver};
+pub(crate) use outcome::RequestFailed;
+pub use outcome::one_line;
 pub(crate) use preflight::PREFLIGHT;
 #[cfg(test)]
 pub(crate) use preflight::races_on;
 pub(crate) use preflight::what_is_left;
 pub use preflight::{Needs, if_match_creates, preflight, preflight_for};
 pub use purpose::Purpose;
-pub(crate) use retry::{Backoff, MAX_BACKOFF, RequestFailed, counting_attempts, poll_options};
+pub use requests::{RequestBreakdown, RequestRow, Requests};
+pub(crate) use retry::{Backoff, MAX_BACKOFF, counting_attempts, poll_options};
 pub use round_trips::{RoundTrip, Trip, advice_on_slow_gets, round_trips, round_trips_of};
 pub use store_clock::StoreClock;
 pub use uploads::UploadSettings;
@@ -76,7 +81,7 @@ pub struct Store {
     objects: Arc<dyn ObjectStore>,
     retrying: RetryingStore,
     admin: Admin,
-    requests: Arc<RequestCounts>,
+    state: Arc<ConnectionState>,
     causes: Arc<causes::Causes>,
     hedges: bool,
     listens: bool,
@@ -109,13 +114,13 @@ impl Store {
         variables: Arc<Variables>,
         reads: Option<ObservedReads>,
     ) -> Result<Self, StorageError> {
-        let requests = Arc::new(RequestCounts::default());
+        let state = Arc::new(ConnectionState::default());
         let keys = credentials::Keys::find(&config, variables.clone()).await?;
         let mut client =
-            HttpClient::new(CountingService { inner: http::client(&config)?, counts: requests.clone() });
+            HttpClient::new(CountingService { inner: http::client(&config)?, state: state.clone() });
         if config.is_directory_bucket() {
             client = express::SessionSigner::around(client, config.clone(), Arc::new(keys.clone()));
-            requests.note_no_start_after();
+            state.note_no_start_after();
         }
         let mut builder = AmazonS3Builder::new()
             .with_bucket_name(&config.bucket)
@@ -154,7 +159,7 @@ impl Store {
             .request_checksum_calculation(RequestChecksumCalculation::WhenRequired)
             .stalled_stream_protection(StalledStreamProtectionConfig::disabled())
             .timeout_config(timeouts.build())
-            .interceptor(CountingInterceptor(requests.clone()));
+            .interceptor(CountingInterceptor(state.clone()));
         if let Some(endpoint) = endpoint {
             // The SDK appends the bucket to a path without adding a slash.
             builder = builder.endpoint_url(format!("{endpoint}/"));
@@ -166,7 +171,7 @@ impl Store {
         let objects = RetryingStore {
             pages: objects.clone(),
             inner: objects,
-            requests: requests.clone(),
+            state: state.clone(),
             config: config.clone(),
             reads,
             hidden: None,
@@ -179,7 +184,7 @@ impl Store {
             objects: Arc::new(objects),
             config,
             variables,
-            requests,
+            state,
             hedges: true,
             listens: true,
         })
@@ -226,7 +231,7 @@ impl Store {
 
     /// The `Server` header of the store's answers; `None` until an answer has had one.
     pub fn server(&self) -> Option<String> {
-        self.requests.server.get().cloned()
+        self.state.server.get().cloned()
     }
 
     /// Whether the store calls KMS for each object that is written or read, as SSE-KMS does without a bucket key. Its answers
@@ -234,48 +239,47 @@ impl Store {
     pub fn calls_kms(&self) -> bool {
         let is_asked_for = || UploadSettings::of(&self.variables).is_ok_and(|uploads| uploads.calls_kms());
         // Directory buckets always have a bucket key.
-        !self.config.is_directory_bucket()
-            && self.requests.calls_kms.get().copied().unwrap_or_else(is_asked_for)
+        !self.config.is_directory_bucket() && self.state.calls_kms.get().copied().unwrap_or_else(is_asked_for)
     }
 
     /// The difference between the store's clock and this host's, estimated from the answers so far.
     pub fn clock(&self) -> Option<StoreClock> {
-        self.requests.clock.lock().estimate()
+        self.state.clock.lock().estimate()
     }
 
     /// The store's time in Unix milliseconds, to within a second.
     pub(crate) fn now_ms(&self) -> i64 {
-        self.requests.date.lock().now_us().div_euclid(1_000)
+        self.state.date.lock().now_us().div_euclid(1_000)
     }
 
     /// The outages of the store so far.
     pub fn availability(&self) -> &Availability {
-        &self.requests.availability
+        &self.state.availability
     }
 
     /// Whether messages may be held up in the store: a file is being downloaded, or requests have had no answer for half a
     /// second.
     pub fn is_awaited(&self) -> bool {
-        Arc::strong_count(&self.requests.downloads) > 1
+        Arc::strong_count(&self.state.downloads) > 1
             || self.availability().outage() > Duration::from_millis(500)
     }
 
     /// Whether the store lists objects sorted by key, as far as is known; not all stores do. Listings of [`Store::objects`]
     /// are always sorted: if the store doesn't sort them, they are read to the end first.
     pub fn lists_in_order(&self) -> bool {
-        !self.requests.is_unsorted.load(Relaxed)
+        !self.state.is_unsorted.load(Relaxed)
     }
 
     /// Whether a listing can begin at any key without reading those before, as far as is known.
     pub(crate) fn lists_from_an_offset(&self) -> bool {
-        self.lists_in_order() && !self.requests.lacks_start_after.load(Relaxed)
+        self.lists_in_order() && !self.state.lacks_start_after.load(Relaxed)
     }
 
     /// Takes over from another connection to the same store whether its listings are sorted, and how it encrypts.
     pub fn learn_from(&self, other: &Self) {
-        self.requests.is_unsorted.fetch_or(!other.lists_in_order(), Relaxed);
-        if let Some(&calls_kms) = other.requests.calls_kms.get() {
-            let _ = self.requests.calls_kms.set(calls_kms);
+        self.state.is_unsorted.fetch_or(!other.lists_in_order(), Relaxed);
+        if let Some(&calls_kms) = other.state.calls_kms.get() {
+            let _ = self.state.calls_kms.set(calls_kms);
         }
     }
 
@@ -317,7 +321,7 @@ impl Store {
         &self,
         writes: impl Future<Output = Result<T, E>>,
     ) -> Option<Result<T, E>> {
-        let mut full = self.requests.full.subscribe();
+        let mut full = self.state.full.subscribe();
         let done = tokio::select! {
             biased;
             done = writes => done,
@@ -328,7 +332,7 @@ impl Store {
 
     /// Notes that another connection has found the store full.
     pub(crate) fn note_full(&self) {
-        self.requests.full.send_replace(());
+        self.state.full.send_replace(());
     }
 
     /// Starts a stopwatch that leaves out outages of the store, up to the stall timeout.
@@ -338,11 +342,11 @@ impl Store {
 
     /// What has been sent so far by both clients, each attempt counted.
     pub fn requests(&self) -> Requests {
-        self.requests.requests.lock().all.clone()
+        self.state.requests.lock().all.clone()
     }
 
     /// The same by the objects that they concern.
     pub fn request_breakdown(&self) -> RequestBreakdown {
-        self.requests.requests.lock().clone()
+        self.state.requests.lock().clone()
     }
 }

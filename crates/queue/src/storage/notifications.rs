@@ -16,7 +16,9 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use tokio::sync::mpsc;
 
-use super::retry::{Backoff, Outcome, is_not_now};
+use super::connection::Refusal;
+use super::outcome::{Outcome, is_not_now};
+use super::retry::Backoff;
 use super::{Prefix, Store, one_line};
 
 /// Events beyond this many unread ones are dropped.
@@ -25,7 +27,7 @@ const MAX_UNREAD: usize = 256;
 const MAX_LINE_BYTES: usize = 1 << 20;
 /// How often the store is asked to send an empty line, and after how long without one the stream counts as dead.
 const PING_SECONDS: u64 = 10;
-pub(super) const SILENCE: Duration = Duration::from_secs(3 * PING_SECONDS);
+const SILENCE: Duration = Duration::from_secs(3 * PING_SECONDS);
 /// The longest pauses before the first and before any later attempt to connect again.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const MAX_PAUSE: Duration = Duration::from_secs(30);
@@ -47,23 +49,13 @@ enum Ended {
     Refused(Refusal),
 }
 
-/// Why a store sends no notifications.
-#[derive(Clone, Debug, thiserror::Error)]
-pub(super) enum Refusal {
-    #[error("the store offers none")]
-    NotOffered,
-    /// With the error code. A store without a stream would have taken the request for a listing, which is allowed.
-    #[error("the store refuses them ({0}); allow s3:ListenBucketNotification")]
-    Denied(String),
-}
-
 impl Store {
     /// The objects that are written below `directory` from about now on, for as long as the receiver lives. The channel is
     /// closed if the store sends no notifications.
     pub(crate) fn listen(&self, directory: &Prefix) -> mpsc::Receiver<Created> {
         let (events, receiver) = mpsc::channel(MAX_UNREAD);
         if self.why_no_notifications().is_none() {
-            self.requests.has_listened.store(true, Relaxed);
+            self.state.has_listened.store(true, Relaxed);
             let (store, directory) = (self.clone(), directory.directory());
             tokio::spawn(async move {
                 tokio::select! {
@@ -93,7 +85,7 @@ impl Store {
     /// Settles [`Store::may_lock_keys`] in the background, with one request, unless it was sent already. The credentials must
     /// allow listing `directory`.
     pub fn probe_key_lock(&self, directory: &Prefix) {
-        if self.refusal().is_none() && !self.requests.has_listened.swap(true, Relaxed) {
+        if self.refusal().is_none() && !self.state.has_listened.swap(true, Relaxed) {
             let (store, directory) = (self.clone(), directory.directory());
             tokio::spawn(async move {
                 let mut backoff = Backoff(FIRST_PAUSE);
@@ -101,7 +93,7 @@ impl Store {
                     match store.open_stream(&directory).await {
                         Ok(_) => return,
                         Err(Ended::Refused(why)) => {
-                            return drop(store.requests.notifications_refused.set(why));
+                            return drop(store.state.notifications_refused.set(why));
                         }
                         Err(Ended::Broken(_)) if backoff.0 >= MAX_PAUSE => return,
                         Err(Ended::Broken(_)) => backoff.pause(MAX_PAUSE).await,
@@ -113,12 +105,12 @@ impl Store {
 
     fn refusal(&self) -> Option<&Refusal> {
         // A model of the embedded server may have a stream.
-        let has_none = self.requests.server.get().is_some_and(|server| {
+        let has_none = self.state.server.get().is_some_and(|server| {
             WITHOUT_A_STREAM.iter().any(|name| server.starts_with(name)) && !server.contains("modelled")
         });
         match has_none || self.config.is_aws() || self.config.is_directory_bucket() {
             true => Some(&Refusal::NotOffered),
-            false => self.requests.notifications_refused.get(),
+            false => self.state.notifications_refused.get(),
         }
     }
 
@@ -142,7 +134,7 @@ impl Store {
                 Ended::Broken(why) => tracing::info!("notifications stopped, connecting again: {why}"),
                 Ended::Refused(why) => {
                     tracing::info!("polling without notifications: {why}");
-                    let _ = self.requests.notifications_refused.set(why);
+                    let _ = self.state.notifications_refused.set(why);
                     return;
                 }
             }
@@ -164,8 +156,9 @@ impl Store {
         let keys =
             self.retrying.pages.credentials().get_credential().await.map_err(|error| broken(&error))?;
         AwsAuthorizer::new(&keys, "s3", &config.region).authorize(&mut request, None);
-        let client = super::http::stream_client(config.clone()).await.map_err(|error| broken(&error))?;
-        self.requests.count_sent(super::Purpose::Listen, 0);
+        let client =
+            super::http::stream_client(config.clone(), SILENCE).await.map_err(|error| broken(&error))?;
+        self.state.count_sent(super::Purpose::Listen, 0);
         let answer = client.execute(request).await.map_err(|error| broken(&error))?;
         let kind = answer.headers().get(CONTENT_TYPE).map(|kind| kind.as_bytes()).unwrap_or_default();
         match answer.status().as_u16() {

@@ -4,16 +4,17 @@
 //! client's own retries are off. The outcome of an attempt is recorded where the answer is seen (`counting`).
 
 mod absence;
+mod listing;
 pub(super) mod window;
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::error::Error;
 use std::fmt;
 use std::future::Future;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::stream::BoxStream;
@@ -25,19 +26,17 @@ use object_store::{
     CopyOptions, Error as StoreError, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta,
     ObjectStore, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result, UploadPart,
 };
-use s3mq_clock::{monotonic_ns, wall_us};
+use s3mq_clock::monotonic_ns;
 
-pub(super) use self::absence::NO_SUCH_KEY;
 pub(crate) use self::absence::poll_options;
+use self::listing::listing;
 use super::availability::{Availability, AvailableTime, WARN_AFTER};
 use super::config::Config;
-use super::counting::RequestCounts;
-use super::error::{compact, one_line, refusal};
-use super::listing::listing;
+use super::connection::ConnectionState;
 use super::mismatch::Mismatch;
 use super::observed_reads::{ObservedReads, Whole};
+use super::outcome::{OUTCOME, Outcome, RequestFailed, is_not_now, note, noting, one_line, refusal};
 use super::remedy::Remedy;
-use super::xml::ErrorBody;
 use crate::random;
 
 /// The longest pause before the first retry.
@@ -49,163 +48,9 @@ const FIRST_404S: Duration = Duration::from_secs(3);
 /// The most keys of one DeleteObjects request.
 const MAX_KEYS_PER_DELETE: usize = 1_000;
 
-/// Codes of temporary errors, whatever the HTTP status, of a whole request or of one key of a DeleteObjects request.
-/// Others, such as `AccessDenied`, are permanent. From S3's "List of error codes".
-const RETRYABLE_CODES: [&str; 6] = [
-    "ConditionalRequestConflict",
-    "InternalError",
-    "OperationAborted",
-    "RequestTimeout",
-    "RequestTimeoutException",
-    "ServiceUnavailable",
-];
-/// Codes of throttling: S3's own, and those that AWS's SDKs treat as such.
-const THROTTLING_CODES: [&str; 9] = [
-    "BandwidthLimitExceeded",
-    "RequestLimitExceeded",
-    "RequestThrottled",
-    "SlowDown",
-    "ThrottledException",
-    "Throttling",
-    "ThrottlingException",
-    "TooManyRequests",
-    "TooManyRequestsException",
-];
-
-/// Codes of a write for which there is no room: MinIO's, Ceph's, and that of status 507.
-const FULL_CODES: [&str; 4] =
-    ["XMinioAdminBucketQuotaExceeded", "XMinioStorageFull", "QuotaExceeded", "InsufficientStorage"];
-
 tokio::task_local! {
-    /// The outcome of the current attempt.
-    static OUTCOME: RefCell<Outcome>;
     /// How many attempts were made within [`counting_attempts`].
     static ATTEMPTS: Cell<u32>;
-}
-
-/// The outcome of one HTTP attempt.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Outcome {
-    /// The HTTP status; `None` if no answer came, or if the body of an error or a listing broke off.
-    pub status: Option<u16>,
-    /// S3's error code and message, if the answer has them.
-    pub code: Option<String>,
-    pub message: Option<String>,
-    /// The `Location` header: the target of a redirect.
-    pub location: Option<String>,
-    /// The region of the bucket or the store, if the answer names it.
-    pub region: Option<String>,
-    /// Why the client and the server can't talk to each other, if that showed.
-    pub mismatch: Option<Mismatch>,
-    /// How far the store's clock, by its `Date` header, is ahead of this host's, in seconds.
-    pub clock_offset_seconds: Option<i64>,
-    /// Whether the body of a GET broke off.
-    pub is_cut_off: bool,
-    /// Whether nothing was sent, because this process or the system can't open another file.
-    pub is_out_of_files: bool,
-    /// Whether this was a DeleteObjects request after which none of its keys exists.
-    pub is_deleted: bool,
-}
-
-impl Outcome {
-    /// Whether its code, or status 429, means that the same request may succeed later.
-    pub(super) fn is_temporary(&self) -> bool {
-        self.is_throttled() || self.code.as_deref().is_some_and(|code| RETRYABLE_CODES.contains(&code))
-    }
-
-    /// Whether the credentials are valid, but don't allow the request.
-    pub(super) fn is_denied(&self) -> bool {
-        match self.code.as_deref() {
-            Some(code) => matches!(code, "AccessDenied" | "Forbidden" | "Unauthorized"),
-            None => matches!(self.status, Some(401 | 403)),
-        }
-    }
-
-    /// Whether the key service failed. MinIO answers 404 for a missing key, which doesn't mean that the object is missing.
-    fn is_of_kms(&self) -> bool {
-        self.code.as_deref().is_some_and(|code| code.to_lowercase().starts_with("kms"))
-    }
-
-    /// Whether this is a 404 without one of S3's codes for it, as from a gateway that has no route to the store.
-    pub(super) fn is_foreign_404(&self) -> bool {
-        let is_s3s = self.code.as_deref().is_some_and(|code| code.starts_with("NoSuch")) || self.is_of_kms();
-        self.status == Some(404) && !is_s3s
-    }
-
-    /// Whether the bucket or the store is full.
-    pub(super) fn is_full(&self) -> bool {
-        self.status == Some(507) || self.code.as_deref().is_some_and(|code| FULL_CODES.contains(&code))
-    }
-
-    /// Whether the store throttled the request.
-    pub(super) fn is_throttled(&self) -> bool {
-        self.status == Some(429) || self.code.as_deref().is_some_and(|code| THROTTLING_CODES.contains(&code))
-    }
-
-    /// The outcome of a DeleteObjects request, from its answer (`DeleteResult`). If several keys failed, a permanent error
-    /// takes precedence over a temporary one. A key that didn't exist counts as deleted.
-    pub(super) fn of_deletion(status: u16, body: &[u8]) -> Self {
-        let body = String::from_utf8_lossy(body);
-        let Some(errors) = ErrorBody::of_deletion(&body) else {
-            return Self::of_error(status, ErrorBody::of(&body));
-        };
-        let errors = errors.into_iter().map(|error| Self::of_error(status, error));
-        let errors = errors.filter(|error| error.code.as_deref() != Some("NoSuchKey"));
-        let done = Self { status: Some(status), is_deleted: true, ..Self::default() };
-        errors.min_by_key(Self::is_temporary).unwrap_or(done)
-    }
-
-    fn of_error(status: u16, ErrorBody { code, message, region }: ErrorBody) -> Self {
-        let [code, message, region] = [code, message, region].map(|text| text.as_deref().map(compact));
-        Self { status: Some(status), code, message, region, ..Self::default() }
-    }
-
-    /// The result of a DeleteObjects request for which the client returned `error`.
-    fn deletion(&self, error: StoreError) -> Result<()> {
-        let (path, source) = (String::new(), self.said().into());
-        match self.code.as_deref() {
-            _ if self.is_deleted => Ok(()),
-            None => Err(error),
-            Some("AccessDenied") => Err(StoreError::PermissionDenied { path, source }),
-            Some(_) => Err(StoreError::Generic { store: "S3", source }),
-        }
-    }
-
-    /// The error code and message, as far as the answer has them.
-    pub(super) fn said(&self) -> String {
-        [&self.code, &self.message].into_iter().flatten().map(String::as_str).collect::<Vec<_>>().join(": ")
-    }
-
-    /// The outcome of an attempt, from its answer.
-    pub(super) fn of<'a>(status: u16, header: impl Fn(&str) -> Option<&'a str>, body: &[u8]) -> Self {
-        let body = String::from_utf8_lossy(body);
-        let date = header("date").and_then(|date| httpdate::parse_http_date(date).ok());
-        let date_seconds =
-            date.and_then(|date| date.duration_since(UNIX_EPOCH).ok()).map(|date| date.as_secs() as i64);
-        let error = Self::of_error(status, ErrorBody::of(&body));
-        let region = header("x-amz-bucket-region").map(compact).or(error.region);
-        Self {
-            region: region.filter(|region| !region.is_empty()),
-            mismatch: Mismatch::of_answer(status, &body),
-            location: header("location").map(str::to_owned),
-            clock_offset_seconds: date_seconds.map(|date| date - wall_us().div_euclid(1_000_000)),
-            ..error
-        }
-    }
-}
-
-/// Records the outcome of the current attempt, if there is one.
-pub(super) fn note(outcome: Outcome) {
-    let _ = OUTCOME.try_with(|noted| *noted.borrow_mut() = outcome);
-}
-
-/// Runs an attempt and returns its result and its [`Outcome`].
-async fn noting<T>(attempt: impl Future<Output = T>) -> (T, Outcome) {
-    let noted = async {
-        let result = attempt.await;
-        (result, OUTCOME.with(RefCell::take))
-    };
-    OUTCOME.scope(RefCell::default(), noted).await
 }
 
 /// Runs requests and returns their result and how many attempts they took.
@@ -215,29 +60,6 @@ pub(crate) async fn counting_attempts<T>(requests: impl Future<Output = T>) -> (
         (done, ATTEMPTS.with(Cell::get))
     };
     ATTEMPTS.scope(Cell::new(0), counted).await
-}
-
-/// A request that failed for good. Its text has the method and the key if there was more than one attempt.
-#[derive(Debug, thiserror::Error)]
-#[error("{text}")]
-pub(crate) struct RequestFailed {
-    text: String,
-    pub attempts: u32,
-    /// The outcome of the last attempt.
-    pub outcome: Outcome,
-    /// How long the store had answered nothing, if the request was given up for that reason.
-    pub outage: Option<Duration>,
-    /// Whether the last failure was retryable: the request was given up, but might have succeeded later.
-    pub is_retryable: bool,
-    /// Whether the last attempt took longer than the request timeout.
-    pub is_timed_out: bool,
-}
-
-impl RequestFailed {
-    /// The failed request among the causes of an error.
-    pub(crate) fn among_causes<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a Self> {
-        std::iter::successors(Some(error), |cause| (*cause).source()).find_map(|cause| cause.downcast_ref())
-    }
 }
 
 /// Exponential backoff with full jitter: each pause is random, between zero and a maximum that doubles every time. The
@@ -265,7 +87,7 @@ pub(super) struct RetryingStore {
     pub(super) inner: Arc<dyn ObjectStore>,
     /// The same store, for listing it page by page.
     pub(super) pages: Arc<AmazonS3>,
-    pub(super) requests: Arc<RequestCounts>,
+    pub(super) state: Arc<ConnectionState>,
     pub(super) config: Arc<Config>,
     pub(super) reads: Option<ObservedReads>,
     /// The file name of objects that are reported as not found, in any directory.
@@ -324,7 +146,7 @@ impl RetryingStore {
         F: Future<Output = Result<T>>,
     {
         let request = || format!("{method} {key}");
-        let (availability, started_ns) = (&self.requests.availability, monotonic_ns());
+        let (availability, started_ns) = (&self.state.availability, monotonic_ns());
         let _waiting = availability.ask();
         let tried = AvailableTime::begin(availability, self.config.stall_timeout);
         let mut stall = pin!(stall(availability, self.config.stall_timeout, request));
@@ -346,7 +168,7 @@ impl RetryingStore {
                 let (result, outcome) = noting(attempt()).await;
                 // Behind a proxy, a 503 may have no code.
                 if method == "GET" && (outcome.is_throttled() || outcome.status == Some(503)) {
-                    self.requests.hedging.window.throttled(sent);
+                    self.state.hedging.window.throttled(sent);
                 }
                 let Err(error) = result else { return Some(result) };
                 let is_retryable = is_retryable(method, &error, &outcome)
@@ -411,12 +233,6 @@ impl RetryingStore {
             Remedy::RetryTimeout
         )
     }
-}
-
-/// Whether an answer of this status means that the same request may succeed later. 501 (not implemented) and 505 (HTTP
-/// version not supported) never will.
-pub(super) fn is_not_now(status: u16) -> bool {
-    matches!(status, 408 | 429 | 500 | 502..=504 | 506..)
 }
 
 /// Whether the same request may succeed a little later, with nothing else changed.
@@ -496,7 +312,7 @@ impl fmt::Display for RetryingStore {
 #[async_trait]
 impl ObjectStore for RetryingStore {
     async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
-        let _download = location.as_ref().ends_with(".parquet").then(|| self.requests.downloads.clone());
+        let _download = location.as_ref().ends_with(".parquet").then(|| self.state.downloads.clone());
         let get = || self.get_or_confirm_absence(location, options.clone());
         self.retry("GET", location.as_ref(), get).await
     }

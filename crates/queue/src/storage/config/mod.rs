@@ -4,6 +4,7 @@ mod address;
 mod aws;
 #[cfg(test)]
 mod tests;
+mod trust;
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use url::{Host, Url};
 use self::address::{Address, USUAL_DOMAIN, is_of_aws, zone_of};
 use self::aws::AwsSettings;
 pub(super) use self::aws::login_command;
-use super::http::Trust;
+pub use self::trust::Trust;
 use super::remedy::Remedy;
 
 /// The kind of store, which decides which environment variables configure it.

@@ -12,9 +12,8 @@ use object_store::list::{PaginatedListOptions, PaginatedListStore};
 use object_store::path::Path;
 use object_store::{Error as StoreError, GetOptions, GetResult, Result};
 
-use super::{OUTCOME, Outcome, RetryingStore, note};
-
-pub(in crate::storage) const NO_SUCH_KEY: &str = "NoSuchKey";
+use super::RetryingStore;
+use crate::storage::outcome::{NO_SUCH_KEY, OUTCOME, Outcome, note};
 
 /// How many listings have to lack a key of s3mq's own state, which is overwritten, and the pause between them.
 const LISTINGS: u32 = 5;
@@ -48,7 +47,7 @@ impl RetryingStore {
             answer = Box::pin(self.get(key.clone(), GetOptions::default())).await;
         }
         if answer.is_err() && is_unproven() {
-            let is_absent = !self.requests.names_absence.load(Relaxed)
+            let is_absent = !self.state.names_absence.load(Relaxed)
                 && (is_poll || (self.lists_keys() && Box::pin(self.is_unlisted(key)).await?));
             let code = is_absent.then(|| NO_SUCH_KEY.to_owned());
             note(Outcome { status: Some(404), code, ..Outcome::default() });

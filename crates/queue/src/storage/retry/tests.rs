@@ -4,7 +4,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 use super::*;
-use crate::storage::Store;
+use crate::storage::{Config, Store};
 
 /// A store that gives each request the next of these answers, and then the last one for ever; how many it gave.
 async fn answering(answers: Vec<(&'static str, &'static str)>) -> (Store, Arc<AtomicUsize>) {

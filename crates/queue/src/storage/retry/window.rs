@@ -77,12 +77,12 @@ impl Store {
     /// Runs one of many GETs when there is room for it. It keeps its place while it is retried. Poll it without pauses, as
     /// a task does: others wait for it.
     pub(crate) async fn in_window<T>(&self, request: impl Future<Output = T>) -> T {
-        self.requests.hedging.window.run(request).await
+        self.state.hedging.window.run(request).await
     }
 
     /// The most GETs that [`Store::in_window`] runs at once.
     pub(crate) fn max_window(&self) -> usize {
-        self.requests.hedging.window.max
+        self.state.hedging.window.max
     }
 }
 

@@ -1,5 +1,5 @@
 //! Listings sorted by key, also for stores that list in another order. Whether a store does is noted in its
-//! [`RequestCounts`].
+//! [`ConnectionState`].
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -10,8 +10,9 @@ use object_store::list::{PaginatedListOptions, PaginatedListResult, PaginatedLis
 use object_store::path::Path;
 use object_store::{Error as StoreError, ObjectMeta, Result};
 
-use super::counting::RequestCounts;
-use super::retry::{RequestFailed, RetryingStore};
+use super::RetryingStore;
+use crate::storage::connection::ConnectionState;
+use crate::storage::outcome::RequestFailed;
 
 /// The objects after `after`, sorted by key. If the store doesn't list them in this order, the listing is read to its end
 /// first.
@@ -30,23 +31,23 @@ pub(super) fn listing(
     let is_after = move |object: &ObjectMeta| after.as_ref().is_none_or(|after| object.location > *after);
     let first = async move {
         let PaginatedListResult { result, page_token } = listing.first_page().await?;
-        let requests = listing.store.requests.clone();
+        let state = listing.store.state.clone();
         let mut objects = result.objects;
         let mut rest = listing.pages_after(page_token).boxed();
         // A store may sort each page but not the whole listing, which a caller that stops within the first page would never
         // notice. So the second page is read as well, until a listing with two sorted pages has been seen.
-        if !requests.has_sorted_pages.load(Relaxed)
+        if !state.has_sorted_pages.load(Relaxed)
             && let Some(second) = rest.try_next().await?
         {
             objects.extend(second);
-            requests.has_sorted_pages.store(is_sorted(&objects), Relaxed);
+            state.has_sorted_pages.store(is_sorted(&objects), Relaxed);
         }
         let last = objects.last().map(|object| object.location.clone());
-        if !requests.is_unsorted.load(Relaxed) && is_sorted(&objects) {
+        if !state.is_unsorted.load(Relaxed) && is_sorted(&objects) {
             let objects = stream::iter(objects.into_iter().map(Ok));
-            return Ok::<_, StoreError>(objects.chain(in_order(requests, last, rest)).boxed());
+            return Ok::<_, StoreError>(objects.chain(in_order(state, last, rest)).boxed());
         }
-        requests.is_unsorted.store(true, Relaxed);
+        state.is_unsorted.store(true, Relaxed);
         objects.extend(rest.try_concat().await?);
         objects.sort_unstable_by(|a, b| a.location.cmp(&b.location));
         Ok(stream::iter(objects.into_iter().map(Ok)).boxed())
@@ -64,7 +65,7 @@ struct Listing {
 impl Listing {
     /// If the store refuses `start-after`, lists from the beginning instead.
     async fn first_page(&mut self) -> Result<PaginatedListResult> {
-        self.after.take_if(|_| self.store.requests.lacks_start_after.load(Relaxed));
+        self.after.take_if(|_| self.store.state.lacks_start_after.load(Relaxed));
         let is_unsupported =
             |failed: &RequestFailed| !failed.is_retryable && matches!(failed.outcome.status, Some(400 | 501));
         match self.page(None).await {
@@ -73,7 +74,7 @@ impl Listing {
                     && RequestFailed::among_causes(&error).is_some_and(is_unsupported) =>
             {
                 self.after = None;
-                self.page(None).await.inspect(|_| self.store.requests.note_no_start_after())
+                self.page(None).await.inspect(|_| self.store.state.note_no_start_after())
             }
             page => page,
         }
@@ -106,7 +107,7 @@ fn is_sorted(objects: &[ObjectMeta]) -> bool {
 
 /// The objects of further pages, `last` being the key before them. Fails if they aren't sorted.
 fn in_order(
-    requests: Arc<RequestCounts>,
+    state: Arc<ConnectionState>,
     mut last: Option<Path>,
     pages: impl Stream<Item = Result<Vec<ObjectMeta>>> + Send + 'static,
 ) -> impl Stream<Item = Result<ObjectMeta>> + Send {
@@ -117,7 +118,7 @@ fn in_order(
         future::ready(match follows && is_sorted(&objects) {
             true => Ok(objects),
             false => {
-                requests.is_unsorted.store(true, Relaxed);
+                state.is_unsorted.store(true, Relaxed);
                 let source = "a page of the listing is out of order".into();
                 Err(StoreError::Generic { store: "S3", source })
             }
