@@ -34,19 +34,17 @@ pub(crate) fn exception(error: s3mq_queue::Error) -> PyErr {
     new(error.to_string())
 }
 
-/// Has errors name the package's own options.
-pub(crate) fn name_options() {
-    Remedy::set_wording(|remedy| {
-        Some(match remedy {
-            Remedy::Endpoint => "give endpoint_url in storage_options",
-            Remedy::Bucket => "give the URL as s3://BUCKET/PATH",
-            Remedy::AwsBackend => "give access_key_id and secret_access_key in storage_options",
-            Remedy::Region => "give region in storage_options",
-            Remedy::VirtualAddressing => "set virtual_hosted_style_request in storage_options",
-            Remedy::TrustAuthority => "give its authority's certificate as ca_bundle in storage_options",
-            Remedy::RequestTimeout => "(request_timeout)",
-            Remedy::RetryTimeout => "(retry_timeout)",
-            _ => return None,
-        })
-    });
+/// The package's own options, for errors to name.
+pub(crate) fn wording(remedy: Remedy) -> Option<&'static str> {
+    Some(match remedy {
+        Remedy::Endpoint => "give endpoint_url in storage_options",
+        Remedy::Bucket => "give the URL as s3://BUCKET/PATH",
+        Remedy::AwsBackend => "give access_key_id and secret_access_key in storage_options",
+        Remedy::Region => "give region in storage_options",
+        Remedy::VirtualAddressing => "set virtual_hosted_style_request in storage_options",
+        Remedy::TrustAuthority => "give its authority's certificate as ca_bundle in storage_options",
+        Remedy::RequestTimeout => "(request_timeout)",
+        Remedy::RetryTimeout => "(retry_timeout)",
+        _ => return None,
+    })
 }

@@ -38,7 +38,6 @@ mod _native {
 
     #[pymodule_init]
     fn init() {
-        super::errors::name_options();
         super::logs::collect();
     }
 }

@@ -7,7 +7,7 @@ use pyo3::types::PyDict;
 
 use crate::call::{Call, Value};
 use crate::consumer::{Consumer, Source, Statistics};
-use crate::errors::exception;
+use crate::errors::{exception, wording};
 use crate::message::Position;
 use crate::options::{self, Argument, apply};
 use crate::producer::Producer;
@@ -22,8 +22,8 @@ pub(crate) fn open_queue(
     storage_options: Vec<(String, String)>,
     arguments: &Bound<'_, PyDict>,
 ) -> PyResult<Call> {
-    let builder =
-        apply(s3mq_queue::Queue::builder(url).options(storage_options), arguments, options::of_queue)?;
+    let builder = s3mq_queue::Queue::builder(url).options(storage_options).wording(wording);
+    let builder = apply(builder, arguments, options::of_queue)?;
     Call::spawned(async { Ok(Queue(Local::new(builder.open().await?))) })
 }
 

@@ -14,7 +14,8 @@ use crate::model::config::WriteArgs;
 use crate::model::events::Event;
 use crate::output::console::say_json;
 use crate::system::signals;
-use s3mq_queue::storage::{LakePath, Store};
+use crate::transport::delta::connect_store;
+use s3mq_queue::storage::LakePath;
 use s3mq_queue::{CheckpointOptions, Lake, make_checkpoint};
 
 /// Make the checkpoint of one version of a table
@@ -55,7 +56,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let stop = signals::watch_and_read(args.exit_on_stdin_eof, sender)?;
     let version = args.at_version;
     let work = async {
-        let lake = Lake::new(&Store::connect(store).await?, args.lake_path.prefix.clone())?;
+        let lake = Lake::new(&connect_store(store).await?, args.lake_path.prefix.clone())?;
         let options = CheckpointOptions {
             requests_at_once: usize::from(args.requests_at_once),
             append_to_existing: args.write.append_to_existing,

@@ -16,7 +16,8 @@ use crate::launch::fleet;
 use crate::model::units::grouped;
 use crate::output::console::{say, warn};
 use crate::system::signals;
-use s3mq_queue::storage::{LakePath, Prefix, Store};
+use crate::transport::delta::connect_store;
+use s3mq_queue::storage::{LakePath, Prefix};
 use s3mq_queue::{Lake, Lease, Owned};
 
 /// Delete what s3mq wrote: one table, or everything below a prefix
@@ -84,7 +85,7 @@ async fn clean(args: Args, stop: &CancellationToken) -> Result<Exit, Failure> {
 }
 
 async fn clean_run(args: &Args, run: &LakePath) -> Result<(), Failure> {
-    let store = Store::connect(args.storage.resolve_lake(run)?).await?;
+    let store = connect_store(args.storage.resolve_lake(run)?).await?;
     if !fleet::is_run(&store, &run.prefix).await? {
         say(&format!("{run} has no run of s3mq"));
         return Ok(());
@@ -102,7 +103,7 @@ async fn clean_run(args: &Args, run: &LakePath) -> Result<(), Failure> {
 
 async fn clean_tables(args: Args) -> Result<Exit, Failure> {
     let bucket = args.lake_path.as_ref().or(args.run.as_ref()).and_then(|path| path.bucket.as_deref());
-    let store = Store::connect(args.storage.resolve(bucket)?).await?;
+    let store = connect_store(args.storage.resolve(bucket)?).await?;
     let place = match (&args.lake_path, &args.prefix) {
         (Some(path), _) => path.prefix.clone(),
         (None, Some(prefix)) => prefix.clone(),

@@ -11,8 +11,9 @@ use crate::model::events::{Event, MaintenanceRound};
 use crate::model::units::Seconds;
 use crate::output::console::{say_json, warn};
 use crate::system::signals;
+use crate::transport::delta::connect_store;
 use s3mq_clock::{monotonic_ns, wall_us};
-use s3mq_queue::storage::{LakePath, Store};
+use s3mq_queue::storage::LakePath;
 use s3mq_queue::{Lake, RetentionOptions};
 
 /// Keep a table for a limited time: messages that are older leave it, its log and the store
@@ -65,7 +66,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let store = args.storage.resolve_lake(&args.lake_path)?;
     let stop = signals::watch(args.exit_on_stdin_eof)?;
     let work = async {
-        let lake = Lake::new(&Store::connect(store).await?, args.lake_path.prefix.clone())?;
+        let lake = Lake::new(&connect_store(store).await?, args.lake_path.prefix.clone())?;
         rounds(&lake, &args).await
     };
     stop.run_until_cancelled(work).await.unwrap_or_else(|| Err(interrupted())).map_err(report)

@@ -281,7 +281,6 @@ impl Cli {
 /// Runs a command and prints its failure, if it has one.
 pub fn execute(command: impl Future<Output = Result<Exit, Failure>> + Send + 'static) -> ExitCode {
     start_logging();
-    crate::transport::delta::name_options_in_errors();
     let exit = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()

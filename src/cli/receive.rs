@@ -4,7 +4,8 @@ use super::storage::{StorageArgs, connect_for};
 use crate::exit::{Exit, Failure, interrupted};
 use crate::messages::{ReceiveOptions, receive};
 use crate::system::signals;
-use s3mq_queue::storage::{LakePath, Needs, Store};
+use crate::transport::delta::connect_store;
+use s3mq_queue::storage::{LakePath, Needs};
 use s3mq_queue::{Lake, StartAt};
 
 /// Print a table's messages to standard output
@@ -35,7 +36,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         let create_bucket = args.storage.create_bucket;
         match args.options.subscription.is_some() || create_bucket {
             true => connect_for(Needs::Read, config, &args.lake_path.prefix, create_bucket, |_| {}).await,
-            false => Ok(Store::connect(config).await?),
+            false => Ok(connect_store(config).await?),
         }
     };
     let store = stop.run_until_cancelled(connecting).await.ok_or_else(interrupted)??;

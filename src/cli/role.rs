@@ -15,10 +15,10 @@ use crate::output::metrics;
 pub(super) use crate::roles::process::report;
 use crate::roles::process::{Process, until_stopped};
 use crate::system::signals;
-use crate::transport::delta::{Preload, Table};
+use crate::transport::delta::{Preload, Table, connect_store};
 use crate::transport::kafka::Cluster;
 use s3mq_clock::Anchor;
-use s3mq_queue::storage::{LakePath, Needs, Store};
+use s3mq_queue::storage::{LakePath, Needs};
 
 /// What a process is to do.
 pub(super) enum Task {
@@ -122,7 +122,7 @@ impl RoleArgs {
         // Boxed, since each layer that passes it on would otherwise copy it to the stack.
         let table = Box::pin(async {
             let store = match self.no_preflight {
-                true => Store::connect(config).await?,
+                true => connect_store(config).await?,
                 false => {
                     storage::connect_for(needs, config, &path.prefix, storage.create_bucket, |_| {}).await?
                 }

@@ -13,7 +13,8 @@ use crate::model::units::grouped;
 use crate::output::aligned;
 use crate::output::console::{say, say_json};
 use crate::system::signals;
-use s3mq_queue::storage::{LakePath, Store};
+use crate::transport::delta::connect_store;
+use s3mq_queue::storage::LakePath;
 use s3mq_queue::{
     Lake, Position, SubscriptionMonitor, SubscriptionName, SubscriptionStats, list_subscriptions,
 };
@@ -49,7 +50,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
 }
 
 async fn show(args: Args) -> Result<Exit, Failure> {
-    let store = Store::connect(args.storage.resolve_lake(&args.lake_path)?).await?;
+    let store = connect_store(args.storage.resolve_lake(&args.lake_path)?).await?;
     let lake = Lake::new(&store, args.lake_path.prefix.clone())?;
     let mut monitors = BTreeMap::new();
     loop {

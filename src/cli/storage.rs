@@ -9,6 +9,7 @@ use super::failure::Failure;
 use super::given_file::{self, cannot_use};
 use crate::model::config::{DeadlineArgs, value_name};
 use crate::output::console::warn;
+use crate::transport::delta::connect_store;
 use s3mq_queue::storage::{
     self, Addressing, Backend, Config, ConfigError, LakePath, Needs, Overrides, Prefix, Store, Trust,
     UploadSettings,
@@ -217,7 +218,7 @@ pub async fn connect_for(
     if config.trust == Trust::Anyone {
         warn("--insecure: TLS certificates are not verified, so anyone on the path can read the messages");
     }
-    let asking = Store::connect(config.with_timeouts(
+    let asking = connect_store(config.with_timeouts(
         config.request_timeout.min(PREFLIGHT_REQUEST_TIMEOUT),
         config.retry_timeout.min(PREFLIGHT_RETRY_TIMEOUT),
         config.stall_timeout.min(PREFLIGHT_RETRY_TIMEOUT),
@@ -235,7 +236,7 @@ pub async fn connect_for(
               ALIAS/BUCKET)",
         );
     }
-    let store = Store::connect(config).await?;
+    let store = connect_store(config).await?;
     store.learn_from(&asking);
     Ok(store)
 }

@@ -11,6 +11,7 @@ use crate::exit::Failure;
 use crate::input::{MAX_MESSAGE_BYTES, Rereadable, too_large};
 use crate::model::config::PayloadFileArgs;
 use crate::model::workload::Records;
+use crate::transport::delta::connect_store;
 use s3mq_queue::storage::{Store, one_line};
 
 const FLAG: &str = "--payload-file";
@@ -31,7 +32,7 @@ pub(super) fn copy_of(file: &Path, storage: &StorageArgs) -> Result<Option<Rerea
         let mut config = storage.resolve(Some(bucket))?;
         // Nothing is under way yet that is worth sitting out an outage for, and the endpoint may be wrong.
         config.stall_timeout = config.stall_timeout.min(config.request_timeout);
-        download(&Store::connect(config).await?, &key).await
+        download(&connect_store(config).await?, &key).await
     };
     let content = tokio::task::block_in_place(|| tokio::runtime::Handle::current().block_on(fetching))
         .map_err(|failure| Failure { exit: failure.exit, ..cannot_use(FLAG, file, &failure.message) })?;

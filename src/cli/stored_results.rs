@@ -8,7 +8,8 @@ use super::config_file::{flag, given_flags};
 use super::storage::StorageArgs;
 use crate::exit::Failure;
 use crate::launch::fleet;
-use s3mq_queue::storage::{Config, LakePath, Prefix, Store};
+use crate::transport::delta::connect_store;
+use s3mq_queue::storage::{Config, LakePath, Prefix};
 
 /// The command that makes a report of the run at this place. It names the store, since the leader's variables may be a Pod's.
 pub(super) fn report_command(store: &Config, run: &Prefix) -> String {
@@ -27,7 +28,7 @@ pub(super) async fn fetch(paths: Vec<&mut PathBuf>, storage: &StorageArgs) -> Re
     for path in paths {
         let Some(text) = path.to_str().filter(|text| text.starts_with("s3://")) else { continue };
         let run: LakePath = text.parse().map_err(|error| Failure::usage(format!("{text}: {error}")))?;
-        let store = Store::connect(storage.resolve_lake(&run)?).await?;
+        let store = connect_store(storage.resolve_lake(&run)?).await?;
         let copy =
             TempDir::new().map_err(|error| Failure::runtime(format!("cannot download {run}: {error}")))?;
         // Reports call a sweep by the name of its directory.

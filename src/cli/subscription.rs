@@ -8,8 +8,8 @@ use super::storage::StorageArgs;
 use crate::exit::Exit;
 use crate::output::console::say;
 use crate::system::signals;
-use crate::transport::delta::resolve_start;
-use s3mq_queue::storage::{LakePath, Store};
+use crate::transport::delta::{connect_store, resolve_start};
+use s3mq_queue::storage::LakePath;
 use s3mq_queue::{
     Lake, StartAt, SubscriptionName, delete_subscription, list_subscriptions, seek_subscription,
 };
@@ -54,7 +54,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
 }
 
 async fn act(args: Args) -> Result<Exit, Failure> {
-    let store = Store::connect(args.storage.resolve_lake(&args.lake_path)?).await?;
+    let store = connect_store(args.storage.resolve_lake(&args.lake_path)?).await?;
     let lake = Lake::new(&store, args.lake_path.prefix.clone())?;
     match (args.action, args.subscription, args.to) {
         (Action::Delete, Some(name), _) => {

@@ -2,7 +2,7 @@
 
 use tokio::task::JoinHandle;
 
-use crate::error::QueueError;
+use crate::error::CoreError;
 
 /// Up to this many bytes, encoding or decoding takes less time than a switch to another thread and back.
 const QUICK_BYTES: usize = 64 << 10;
@@ -11,7 +11,7 @@ const QUICK_BYTES: usize = 64 << 10;
 pub(crate) async fn off_the_runtime<T: Send + 'static>(
     bytes: usize,
     work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, QueueError> {
+) -> Result<T, CoreError> {
     if bytes <= QUICK_BYTES {
         return Ok(work());
     }

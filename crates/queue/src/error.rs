@@ -3,161 +3,125 @@
 use std::fmt;
 use std::ops::RangeInclusive;
 
+use object_store::path::Path;
 use tokio::task::JoinError;
 
 use crate::data::columns::OptionalColumn;
 use crate::storage::remedy::Remedy;
-use crate::storage::{CHECK, StorageError};
+use crate::storage::{CHECK, Cause, StoreError};
+use crate::subscription_spec::{SubscriptionName, SubscriptionType};
 
-/// A failure of the queue; its text is one line.
-#[derive(Debug, thiserror::Error)]
-pub enum QueueError {
-    /// The store failed.
+/// What went wrong, by what the caller can do about it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum ErrorKind {
+    /// An argument, option or variable is wrong. Trying again doesn't help.
+    Invalid,
+    /// There are no credentials, or the store refuses them.
+    Credentials,
+    /// The store has not answered, or only with temporary errors, for as long as it is waited for.
+    Unavailable,
+    /// The table isn't one that can be used in this way.
+    Unsupported,
+    /// There is no such subscription or table.
+    NotFound,
+    /// Another consumer has the subscription.
+    InUse,
+    /// Another consumer has taken over. Open the subscription again.
+    TakenOver,
+    /// Committed messages are lost, and were skipped. The consumer goes on with the next call.
+    Lost,
+    /// The log has a gap, can't be read, or was replaced, so messages may be lost. Nothing more is sent or delivered.
+    Broken,
+    /// The producer or subscription was closed.
+    Closed,
+    /// Anything else, such as a request that the store refused. Such errors may get a kind of their own.
+    Other,
+}
+
+/// A failure of the queue, with all that is known of it; its text is one line. The front door and `compat` derive their
+/// errors from it. Variants that were released are described there.
+#[derive(Clone, Debug, thiserror::Error)]
+pub(crate) enum CoreError {
     #[error(transparent)]
-    Storage(#[from] StorageError),
-    /// A request about the log or a data file failed after its retries.
+    Storage(#[from] StoreError),
     #[error("{what} failed: {detail}")]
-    Request {
-        /// What was asked for, such as `GET of version 7`.
-        what: String,
-        /// What the store said.
-        detail: String,
-    },
-    /// The store has not answered anything for the stall timeout.
+    Request { what: String, detail: String, cause: Cause },
     #[error("the store {answer} for {seconds:.0} s: {detail}; {CHECK} ({place}), or wait longer")]
-    Stalled {
-        /// Which store.
-        place: String,
-        /// What the store did, such as `has not answered`.
-        answer: String,
-        /// For how long, in seconds.
-        seconds: f64,
-        /// The request, and how it failed.
-        detail: String,
-    },
-    /// A commit was refused or could not be completed.
+    Stalled { place: String, answer: String, seconds: f64, detail: String },
     #[error("the commit of version {version} failed after {attempts} attempts in {seconds:.1} s: {detail}")]
-    Commit {
-        /// The version that was to be committed.
-        version: u64,
-        /// PUTs sent.
-        attempts: u32,
-        /// How long it was tried, in seconds.
-        seconds: f64,
-        /// What the store answered last, or why the commit was given up.
-        detail: String,
-    },
-    /// An operation on the table failed, such as creating, opening or maintaining it.
+    Commit { version: u64, attempts: u32, seconds: f64, detail: String },
     #[error("cannot {action} the table at {place}: {detail}")]
-    Table {
-        /// The operation, such as `create` or `open`.
-        action: &'static str,
-        /// Which table.
-        place: String,
-        /// What went wrong.
-        detail: String,
-    },
-    /// The table needs something that s3mq doesn't support, or lacks something that s3mq needs.
+    Table { action: &'static str, place: String, detail: String },
     #[error("cannot {action} {place}: {reason}")]
-    Unsupported {
-        /// `read`, `write to` or `remove messages from`.
-        action: &'static str,
-        /// Which table.
-        place: String,
-        /// What the table needs or lacks.
-        reason: String,
-    },
-    /// The table wasn't created by s3mq, and writing to it wasn't allowed explicitly.
+    Unsupported { action: &'static str, place: String, reason: String },
+    #[error("cannot open the table at {0}: it doesn't exist")]
+    NoTable(String),
+    /// The caller asked for a version that is gone, or not there yet.
+    #[error("cannot {action} the table at {place}: {detail}")]
+    OutsideLog { action: &'static str, place: String, detail: String },
+    #[error("cannot {action} {place}: {reason}")]
+    Obstructed { obstacle: Obstacle, action: &'static str, place: String, reason: String },
     #[error("the table at {0} was not created by s3mq")]
     ForeignTable(String),
-    /// There are objects that s3mq didn't make in a place where it would write and delete its own.
     #[error("{place} has {foreign}; delete them if they are of no use, or use another place")]
-    Foreign {
-        /// Which prefix.
-        place: String,
-        /// The objects that s3mq didn't make.
-        foreign: Foreign,
-    },
-    /// Versions are missing in the middle of the log.
+    Foreign { place: String, foreign: Foreign },
     #[error("the log has a gap: {} missing, while {next} exists; some writer or cleanup lost messages", versions(.missing))]
-    Gap {
-        /// The versions that are not there.
-        missing: RangeInclusive<u64>,
-        /// The first version after them.
-        next: u64,
-    },
-    /// Versions that were still to be read have been cleaned away.
+    Gap { missing: RangeInclusive<u64>, next: u64 },
     #[error("{} gone, the oldest that is left is {oldest}; start at `earliest`, and have the log kept longer", versions(.gone))]
-    CleanedAway {
-        /// The versions that are no longer there.
-        gone: RangeInclusive<u64>,
-        /// The oldest version that is left.
-        oldest: u64,
-    },
-    /// The store lists an entry that can't be read.
+    CleanedAway { gone: RangeInclusive<u64>, oldest: u64 },
     #[error("{} not delivered: {detail}", versions(.lost))]
-    Unreadable {
-        /// The version that can't be read, and all later versions in the log.
-        lost: RangeInclusive<u64>,
-        /// The request, and how it failed.
-        detail: String,
-    },
-    /// The table was deleted or replaced while it was read or written.
+    Unreadable { lost: RangeInclusive<u64>, detail: String },
     #[error(
         "the table at {place} was deleted or made anew: its version {known} is gone or another one; start again to use what is there now"
     )]
-    MadeAnew {
-        /// Which table.
-        place: String,
-        /// A version that the table had.
-        known: u64,
-    },
-    /// Another writer has set the version of the same application.
+    MadeAnew { place: String, known: u64 },
     #[error("another writer has set the version of the application `{app_id}` in {place} meanwhile")]
-    TxnConflict {
-        /// Which table.
-        place: String,
-        /// Which application.
-        app_id: String,
-    },
-    /// Versions that a producer committed were deleted while it ran.
+    TxnConflict { place: String, app_id: String },
     #[error(
         "{} gone that this producer committed to {place}: the log was deleted or made anew while it ran, and readers don't come to what it sent", versions(.gone)
     )]
-    Vanished {
-        /// Which table.
-        place: String,
-        /// The deleted versions, among those that the producer committed.
-        gone: RangeInclusive<u64>,
-    },
-    /// A log entry can't be parsed.
+    Vanished { place: String, gone: RangeInclusive<u64> },
     #[error("version {version} of the log can't be read: {detail}")]
-    BadEntry {
-        /// Which version.
-        version: u64,
-        /// What is wrong.
-        detail: String,
-    },
-    /// A checkpoint could not be made.
+    BadEntry { version: u64, detail: String },
     #[error("{0}")]
     Checkpoint(String),
-    /// A batch was refused, for example because it is too large for one data file, or could not be encoded.
     #[error("a batch {0}")]
     Batch(String),
-    /// A writer changed existing rows, which a queue can't deliver.
     #[error(
         "version {version} removes rows that may have been delivered; another writer uses this table as more than a queue"
     )]
-    RowsRemoved {
-        /// Which version.
-        version: u64,
-    },
-    /// A background task ended unexpectedly.
+    RowsRemoved { version: u64 },
     #[error("the queue's background task ended unexpectedly: {0}")]
     TaskEnded(String),
+    #[error("{key} is held by {holder}")]
+    LeaseHeld { key: Path, holder: String },
+    #[error("{key} was taken over by {holder}, after generation {generation}")]
+    Superseded { key: Path, generation: u64, holder: String },
+    #[error("an object is at {0} that s3mq didn't write")]
+    LeaseForeign(Path),
+    #[error("the lease {0} has ended")]
+    LeaseEnded(Path),
+    #[error("the store doesn't keep to the condition of a PUT of {0} (`If-Match` and the ETag that it gave)")]
+    NoConditions(Path),
+    #[error("{key}: {error}")]
+    LeaseStore { key: Path, error: StoreError },
+    #[error(
+        "the subscription `{name}` is consumed by {holder}; end that one first (several consume at a time with the types \
+         failover, shared and key_shared)"
+    )]
+    Held { name: SubscriptionName, holder: String },
+    #[error("the subscription `{name}` is {existing}; consume it as that, or choose another name")]
+    OtherType { name: SubscriptionName, existing: SubscriptionType },
+    #[error(
+        "the subscription `{name}` is {subscription_type}: acknowledge its messages themselves, not all up to one of them"
+    )]
+    NotCumulative { name: SubscriptionName, subscription_type: SubscriptionType },
+    #[error("there is no subscription `{name}` of {place}")]
+    Missing { name: SubscriptionName, place: String },
 }
 
-impl From<JoinError> for QueueError {
+impl From<JoinError> for CoreError {
     fn from(error: JoinError) -> Self {
         Self::TaskEnded(error.to_string())
     }
@@ -192,47 +156,93 @@ impl fmt::Display for Obstacle {
 }
 
 impl Obstacle {
-    /// The error for a table at `place` that has this obstacle.
-    pub(crate) fn at(self, place: String) -> QueueError {
-        let action = if self == Self::AppendOnly { "remove messages from" } else { "write to" };
-        QueueError::Unsupported { action, place, reason: self.with_remedy() }
+    fn remedy(self) -> Remedy {
+        match self {
+            Self::MissingColumn(OptionalColumn::Key) => Remedy::NoKeys,
+            Self::MissingColumn(OptionalColumn::DueUs) => Remedy::NoDueTimes,
+            Self::AppendOnly => Remedy::ClearAppendOnly,
+            Self::LockHeld | Self::LockUnusable => Remedy::OtherPrefix,
+        }
     }
 
-    pub(crate) fn with_remedy(self) -> String {
+    pub(crate) fn with_remedy(self, words: impl Fn(Remedy) -> &'static str) -> String {
+        let remedy = words(self.remedy());
         match self {
-            Self::MissingColumn(OptionalColumn::Key) => format!("{self}; {}", Remedy::NoKeys),
-            Self::MissingColumn(OptionalColumn::DueUs) => format!("{self}; {}", Remedy::NoDueTimes),
-            Self::AppendOnly => format!("{self}; {}", Remedy::ClearAppendOnly),
-            Self::LockHeld => {
-                format!("{self} by another bench; wait until it has ended, or {}", Remedy::OtherPrefix)
-            }
-            Self::LockUnusable => format!("{self}; delete it if it is of no use, or {}", Remedy::OtherPrefix),
+            Self::LockHeld => format!("{self} by another bench; wait until it has ended, or {remedy}"),
+            Self::LockUnusable => format!("{self}; delete it if it is of no use, or {remedy}"),
+            _ => format!("{self}; {remedy}"),
         }
     }
 }
 
-impl QueueError {
-    /// Whether the table, or objects in its place, were not made by s3mq.
-    pub fn is_foreign(&self) -> bool {
-        matches!(self, Self::Foreign { .. } | Self::ForeignTable(_))
+impl CoreError {
+    pub(crate) fn kind(&self) -> ErrorKind {
+        match self {
+            Self::OutsideLog { .. } | Self::OtherType { .. } | Self::NotCumulative { .. } => {
+                ErrorKind::Invalid
+            }
+            Self::Storage(_) | Self::LeaseStore { .. } if self.cause() == Cause::Credentials => {
+                ErrorKind::Credentials
+            }
+            Self::Storage(error) if error.cause == Cause::Failing => ErrorKind::Unavailable,
+            Self::LeaseStore { error, .. } if error.cause.timeout().is_some() => ErrorKind::Unavailable,
+            Self::Stalled { .. } => ErrorKind::Unavailable,
+            Self::Unsupported { .. }
+            | Self::Obstructed { .. }
+            | Self::ForeignTable(_)
+            | Self::Foreign { .. }
+            | Self::RowsRemoved { .. } => ErrorKind::Unsupported,
+            Self::NoTable(_) | Self::Missing { .. } => ErrorKind::NotFound,
+            Self::Held { .. } | Self::LeaseHeld { .. } => ErrorKind::InUse,
+            Self::Superseded { .. } => ErrorKind::TakenOver,
+            Self::Gap { .. }
+            | Self::CleanedAway { .. }
+            | Self::Unreadable { .. }
+            | Self::MadeAnew { .. }
+            | Self::Vanished { .. }
+            | Self::BadEntry { .. } => ErrorKind::Broken,
+            Self::LeaseEnded(_) => ErrorKind::Closed,
+            _ => ErrorKind::Other,
+        }
+    }
+
+    /// The setting that helps, if one is known to.
+    pub(crate) fn remedy(&self) -> Option<Remedy> {
+        match self {
+            Self::Stalled { .. } | Self::LeaseStore { .. } => self.cause().timeout(),
+            Self::Obstructed { obstacle, .. } => Some(obstacle.remedy()),
+            Self::ForeignTable(_) | Self::Foreign { .. } => Some(Remedy::AppendToExisting),
+            Self::CleanedAway { .. } => Some(Remedy::LongerRetention),
+            Self::RowsRemoved { .. } => Some(Remedy::IgnoreRemoves),
+            _ => None,
+        }
+    }
+
+    /// Why the store failed, if it did.
+    pub(crate) fn cause(&self) -> Cause {
+        match self {
+            Self::Storage(error) | Self::LeaseStore { error, .. } => error.cause,
+            Self::Request { cause, .. } => *cause,
+            Self::Stalled { .. } => Cause::Stalled,
+            _ => Cause::Other,
+        }
+    }
+
+    pub(crate) fn is_about_a_lease(&self) -> bool {
+        matches!(
+            self,
+            Self::LeaseHeld { .. }
+                | Self::Superseded { .. }
+                | Self::LeaseForeign(_)
+                | Self::LeaseEnded(_)
+                | Self::NoConditions(_)
+                | Self::LeaseStore { .. }
+        )
     }
 
     /// Whether opening failed because of what is in the log, and not because of the store.
     pub(crate) fn is_of_a_broken_table(&self) -> bool {
         matches!(self, Self::Table { .. } | Self::Gap { .. } | Self::BadEntry { .. })
-    }
-
-    /// Whether a consumer can't deliver committed messages because they are missing or unreadable. After other errors of a
-    /// consumer, they are still in the table.
-    pub fn is_loss(&self) -> bool {
-        matches!(
-            self,
-            Self::Gap { .. }
-                | Self::CleanedAway { .. }
-                | Self::Unreadable { .. }
-                | Self::MadeAnew { .. }
-                | Self::BadEntry { .. }
-        )
     }
 }
 
@@ -285,7 +295,7 @@ pub(crate) fn shortened(text: &str) -> String {
     escaped
 }
 
-fn versions(range: &RangeInclusive<u64>) -> String {
+pub(crate) fn versions(range: &RangeInclusive<u64>) -> String {
     if range.start() == range.end() {
         format!("version {} is", range.start())
     } else {
@@ -307,9 +317,9 @@ mod tests {
 
     #[test]
     fn ranges_are_named_in_words() {
-        let gap = QueueError::Gap { missing: 3..=3, next: 4 };
+        let gap = CoreError::Gap { missing: 3..=3, next: 4 };
         assert!(gap.to_string().contains("version 3 is missing, while 4 exists"), "{gap}");
-        let gone = QueueError::CleanedAway { gone: 51..=99, oldest: 100 };
+        let gone = CoreError::CleanedAway { gone: 51..=99, oldest: 100 };
         assert!(
             gone.to_string().contains("versions 51-99 are gone, the oldest that is left is 100"),
             "{gone}"

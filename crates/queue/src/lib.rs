@@ -46,25 +46,36 @@ mod retention;
 mod simulation;
 pub mod storage;
 mod subscription;
+mod subscription_spec;
 mod table;
 
 pub use consume::position::Position;
 pub use consume::start_at::{BeforeOldest, ParseStartError, ResolvedStart, StartAt};
 pub use data::parquet_file::{DataCompression, DataEncoding};
+pub use error::ErrorKind;
 #[doc(no_inline)]
 pub use low_level::*;
 pub use queue::{
-    Confirmation, ConsumerBuilder, Error, ErrorKind, Message, MessageBatch, ProducerBuilder, Queue,
-    QueueBuilder, QueueConsumer, QueueProducer, QueueSubscription, Receipt, Statistics, SubscriptionBuilder,
+    Confirmation, ConsumerBuilder, Error, Message, MessageBatch, ProducerBuilder, Queue, QueueBuilder,
+    QueueConsumer, QueueProducer, QueueSubscription, Receipt, Statistics, SubscriptionBuilder,
     SubscriptionControl,
 };
 pub use storage::remedy::Remedy;
-pub use subscription::{CloseReason, SubscriptionType};
+pub use subscription::CloseReason;
+pub use subscription_spec::SubscriptionType;
 
 /// The parts that [`Queue`] is built from: whole batches without a copy, transactions, checkpoints, retention and deleting.
 /// All of these names also work at the root of the crate.
 pub mod low_level {
-    pub use crate::consume::consumer::{Consumer, ConsumerOptions, Start};
+    pub use crate::compat::{
+        CheckpointAnswer, CheckpointBy, Consumer, ConsumerOptions, Dispatcher, Lake, LeaseError, Owned,
+        Producer, ProducerOptions, QueueError, Receiver, Subscription, SubscriptionError,
+        SubscriptionMonitor, SubscriptionOptions, TransactionalProducer, delete_subscription, delete_tables,
+        empty_directory, find_owned, list_subscriptions, lock_out_benches, lock_prefix, maintain,
+        make_checkpoint, mark_directory, preload, preload_as, refuse_foreign, seek_subscription,
+        subscription_stats, what_is_left,
+    };
+    pub use crate::consume::consumer::Start;
     pub use crate::consume::discovery::Poll;
     pub use crate::consume::received::{BatchPart, LostFile, Received, ReceivedBatch};
     pub use crate::consume::tail::IDLE_LIST_INTERVAL;
@@ -72,27 +83,22 @@ pub mod low_level {
     pub use crate::data::columns::OptionalColumn;
     pub use crate::data::parquet_file::DataFormat;
     pub use crate::data::stamps::{ProducerStamps, Stamps};
-    pub use crate::error::{Foreign, Obstacle, QueueError};
-    pub use crate::lease::{Lease, LeaseError};
+    pub use crate::error::{Foreign, Obstacle};
+    pub use crate::lease::Lease;
     pub use crate::log::entry::{EndOfStream, Origin, ProducerEpoch};
-    pub use crate::log::lake::{Discovery, Lake};
-    pub use crate::log::subscription_keys::SubscriptionName;
+    pub use crate::log::lake::Discovery;
     #[doc(hidden)]
     pub use crate::produce::cadence::Cadence;
-    pub use crate::produce::checkpointer::{Checkpoint, CheckpointBy, CheckpointOutcome};
+    pub use crate::produce::checkpointer::{Checkpoint, CheckpointOutcome};
     pub use crate::produce::notice::Notice;
-    pub use crate::produce::preload::{PreloadOptions, Preloaded, Writers, preload, preload_as};
-    pub use crate::produce::producer::{Appended, Producer, ProducerOptions};
-    pub use crate::produce::transactional_producer::{Transaction, TransactionalProducer};
-    pub use crate::retention::{Maintained, RetentionOptions, maintain};
+    pub use crate::produce::preload::{PreloadOptions, Preloaded, Writers};
+    pub use crate::produce::producer::Appended;
+    pub use crate::produce::transactional_producer::Transaction;
+    pub use crate::retention::{Maintained, RetentionOptions};
     pub use crate::subscription::{
-        Activity, Delivery, Dispatcher, Messages, Receiver, Subscription, SubscriptionError,
-        SubscriptionHandle, SubscriptionMonitor, SubscriptionOptions, SubscriptionStats, WaitReason,
-        delete_subscription, list_subscriptions, seek_subscription, subscription_stats,
+        Activity, Delivery, Messages, SubscriptionHandle, SubscriptionStats, WaitReason,
     };
-    pub use crate::table::bench_lock::{lock_out_benches, lock_prefix};
-    pub use crate::table::checkpoint::{CheckpointAnswer, CheckpointOptions, make_checkpoint};
-    pub use crate::table::clean::{delete_tables, empty_directory};
-    pub use crate::table::ownership::{Owned, find_owned, mark_directory, refuse_foreign, what_is_left};
+    pub use crate::subscription_spec::SubscriptionName;
+    pub use crate::table::checkpoint::CheckpointOptions;
     pub use deltalake::crate_version as deltalake_version;
 }

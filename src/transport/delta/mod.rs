@@ -18,6 +18,6 @@ pub(crate) use delivery::Rows;
 pub(crate) use preload::Preload;
 pub use receiver::ConsumerError;
 pub(crate) use sender::TableSender;
-pub(crate) use store_errors::name_options_in_errors;
+pub(crate) use store_errors::connect_store;
 pub(crate) use table::{Table, receiver, resolve_start};
 pub(crate) use tables::{Tables, fired};

@@ -2,31 +2,31 @@
 
 use crate::exit::Failure;
 use s3mq_queue::Remedy;
-use s3mq_queue::storage::{ConfigError, StorageError};
+use s3mq_queue::storage::{Config, ConfigError, StorageError, Store};
 
-/// Has the library's errors name our options from now on.
-pub(crate) fn name_options_in_errors() {
-    Remedy::set_wording(|remedy| {
-        Some(match remedy {
-            Remedy::Endpoint => "give --endpoint",
-            Remedy::Bucket => "give --bucket (or --lake-path as s3://BUCKET/PATH)",
-            Remedy::AwsBackend => "use --s3-backend s3 for the AWS default chain",
-            Remedy::Region => "give --region",
-            Remedy::CreateBucket => "create it, or give --create-bucket",
-            Remedy::VirtualAddressing => "give --addressing virtual",
-            Remedy::TrustAuthority => {
-                "give the certificate of the authority that signed its own as --ca-cert"
-            }
-            Remedy::RequestTimeout => "(--request-timeout-seconds)",
-            Remedy::RetryTimeout => "(--retry-timeout-seconds)",
-            Remedy::NoKeys => "give another --lake-path, or leave --keys out (for send, --key-delimiter)",
-            Remedy::NoDueTimes => "give another --lake-path, or leave --payload-file out",
-            Remedy::KeepUnacknowledged => "--keep-unacknowledged keeps them",
-            Remedy::ClearAppendOnly => "--clear-append-only changes that",
-            Remedy::OtherPrefix => "give another --prefix",
-            _ => return None,
-        })
-    });
+/// Connects to a store whose errors name our options.
+pub(crate) async fn connect_store(config: Config) -> Result<Store, StorageError> {
+    Store::connect_with_wording(config, wording).await
+}
+
+fn wording(remedy: Remedy) -> Option<&'static str> {
+    Some(match remedy {
+        Remedy::Endpoint => "give --endpoint",
+        Remedy::Bucket => "give --bucket (or --lake-path as s3://BUCKET/PATH)",
+        Remedy::AwsBackend => "use --s3-backend s3 for the AWS default chain",
+        Remedy::Region => "give --region",
+        Remedy::CreateBucket => "create it, or give --create-bucket",
+        Remedy::VirtualAddressing => "give --addressing virtual",
+        Remedy::TrustAuthority => "give the certificate of the authority that signed its own as --ca-cert",
+        Remedy::RequestTimeout => "(--request-timeout-seconds)",
+        Remedy::RetryTimeout => "(--retry-timeout-seconds)",
+        Remedy::NoKeys => "give another --lake-path, or leave --keys out (for send, --key-delimiter)",
+        Remedy::NoDueTimes => "give another --lake-path, or leave --payload-file out",
+        Remedy::KeepUnacknowledged => "--keep-unacknowledged keeps them",
+        Remedy::ClearAppendOnly => "--clear-append-only changes that",
+        Remedy::OtherPrefix => "give another --prefix",
+        _ => return None,
+    })
 }
 
 impl From<ConfigError> for Failure {
@@ -34,7 +34,7 @@ impl From<ConfigError> for Failure {
         Self::usage(match error {
             ConfigError::NoCertificates(_) => format!("--ca-cert or --insecure: {error}"),
             ConfigError::NoHostName(_) => format!("--addressing virtual: {error}"),
-            _ => error.to_string(),
+            _ => error.with_wording(wording).to_string(),
         })
     }
 }

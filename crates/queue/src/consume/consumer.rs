@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
@@ -22,7 +23,7 @@ use super::received::{LostFile, Received};
 use super::sequences::Sequences;
 use super::tail::Tail;
 use crate::data::columns::Layout;
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::cleaned::held_no_message;
 use crate::log::entry::{Add, EndOfStream, Entry, Metadata};
 use crate::log::lake::Lake;
@@ -45,21 +46,16 @@ pub enum Start {
     Version(u64),
 }
 
-/// How a consumer works.
+/// The fields that were released are described at [`crate::ConsumerOptions`].
 #[derive(Clone, Debug)]
-pub struct ConsumerOptions {
-    /// Where to begin.
+pub(crate) struct ConsumerOptions {
     pub start: Start,
-    /// When to ask for new versions.
     pub poll: Poll,
-    /// The most messages that may be fetched and not delivered yet. A file with more messages is fetched alone.
     pub max_inflight_messages: usize,
-    /// The same limit in bytes, for data files and also for what they decode to. A file that decodes to more is delivered
-    /// in parts.
     pub max_inflight_bytes: usize,
-    /// Continue after a version that removes rows, instead of stopping with an error.
     pub ignore_removes: bool,
-    /// The clock of the stamps.
+    /// Whether to read the messages' keys, which takes longer.
+    pub with_keys: bool,
     pub anchor: Anchor,
 }
 
@@ -71,6 +67,7 @@ impl Default for ConsumerOptions {
             max_inflight_messages: 2_000_000,
             max_inflight_bytes: 64 << 20,
             ignore_removes: false,
+            with_keys: false,
             anchor: Anchor::now(),
         }
     }
@@ -82,8 +79,6 @@ pub(crate) struct Selection {
     pub wants: Box<dyn Fn(Position) -> bool + Send + Sync>,
     /// Whether `wants` is true for every file, so that files can be fetched before their position is known.
     pub wants_all: bool,
-    /// Whether to read the messages' keys, which takes longer.
-    pub with_keys: bool,
     /// Whether to begin with the snapshot of the first version, instead of the files that it adds.
     pub is_in_snapshot: bool,
 }
@@ -102,10 +97,9 @@ pub(crate) enum Followed {
     Nothing,
 }
 
-/// Receives the messages of a queue. Dropping it stops its background task. Data files that are being fetched are still
-/// fetched to the end, and discarded.
+/// Receives the messages of a queue.
 #[derive(Debug)]
-pub struct Consumer {
+pub(crate) struct Consumer {
     first: Position,
     /// The latest version when the table was opened; `None` if the table didn't exist yet.
     latest: Option<u64>,
@@ -131,8 +125,8 @@ pub struct Consumer {
     reason = "there is one for each data file, and it is moved once or twice"
 )]
 enum Next {
-    Ready(Result<Followed, QueueError>),
-    Fetching(JoinHandle<Result<Fetched, QueueError>>),
+    Ready(Result<Followed, CoreError>),
+    Fetching(JoinHandle<Result<Fetched, CoreError>>),
 }
 
 /// The most items that are queued for delivery. [`Bounds`] limits their messages and bytes. They are many more than the GETs
@@ -142,11 +136,9 @@ const MOST_AHEAD: usize = 1024;
 const MANY_FILES: u32 = 64;
 
 impl Consumer {
-    /// Opens the queue. The table need not exist yet: its first message is then waited for. Fails if the store fails, the
-    /// table is one that s3mq can't read, or the log no longer has the requested version.
-    pub async fn open(lake: &Lake, options: ConsumerOptions) -> Result<Self, QueueError> {
-        // Boxed, since callers' futures would grow by its size.
-        Box::pin(Self::open_with(lake, options, None)).await
+    /// Opens the queue.
+    pub(crate) fn open(lake: &Lake, options: ConsumerOptions) -> BoxFuture<'_, Result<Self, CoreError>> {
+        Box::pin(Self::open_with(lake, options, None))
     }
 
     /// Opens the queue for a subscription, which also receives the versions ([`Consumer::follow`]).
@@ -154,7 +146,7 @@ impl Consumer {
         lake: &Lake,
         options: ConsumerOptions,
         selection: Selection,
-    ) -> Result<Self, QueueError> {
+    ) -> Result<Self, CoreError> {
         Self::open_with(lake, options, Some(selection)).await
     }
 
@@ -162,7 +154,7 @@ impl Consumer {
         lake: &Lake,
         options: ConsumerOptions,
         selection: Option<Selection>,
-    ) -> Result<Self, QueueError> {
+    ) -> Result<Self, CoreError> {
         let lake = &lake.bound();
         let has_existed = lake.table_id().is_some();
         let mut oldest = lake.oldest_version().await?;
@@ -190,7 +182,7 @@ impl Consumer {
                 // A snapshot has the rows of earlier versions.
                 let is_in_snapshot = selection.as_ref().is_some_and(|selection| selection.is_in_snapshot);
                 if is_in_snapshot || !held_no_message(lake, &gone).await? {
-                    return Err(QueueError::CleanedAway { gone, oldest });
+                    return Err(CoreError::CleanedAway { gone, oldest });
                 }
                 oldest
             }
@@ -227,6 +219,7 @@ impl Consumer {
         let mut follower = Follower {
             latest,
             layout: Arc::new(Layout::OURS),
+            with_keys: options.with_keys,
             tail: Tail::from(lake.clone(), latest, next_entry, &options, prefetches, asked.clone()),
             lake: lake.clone(),
             anchor: options.anchor,
@@ -258,7 +251,7 @@ impl Consumer {
     }
 
     /// The version that delivery began with.
-    pub fn first_version(&self) -> u64 {
+    pub(crate) fn first_version(&self) -> u64 {
         self.first.version
     }
 
@@ -266,15 +259,13 @@ impl Consumer {
         self.first
     }
 
-    /// The version whose snapshot delivery began with, if any. All rows that the table had then come as batches of this
-    /// version, without [`crate::Origin`], followed by the ends of stream up to it. [`Start::Version`] never delivers a
-    /// snapshot, so it can go on only after one; a [`crate::Subscription`] can also go on within it.
-    pub fn snapshot(&self) -> Option<u64> {
+    /// The version whose snapshot delivery began with, if any.
+    pub(crate) fn snapshot(&self) -> Option<u64> {
         self.first.is_in_snapshot().then_some(self.first.version)
     }
 
     /// The latest version when the table was opened; `None` if the table didn't exist yet.
-    pub fn latest(&self) -> Option<u64> {
+    pub(crate) fn latest(&self) -> Option<u64> {
         self.latest
     }
 
@@ -294,21 +285,17 @@ impl Consumer {
     }
 
     /// How long it took to open the table; `None` if it didn't exist yet.
-    pub fn cold_open(&self) -> Option<Duration> {
+    pub(crate) fn cold_open(&self) -> Option<Duration> {
         self.cold_open
     }
 
-    /// Versions that the log no longer has, if [`Start::Earliest`] was requested. Their messages are not delivered.
-    pub fn missing_history(&self) -> Option<RangeInclusive<u64>> {
+    /// Versions that the log no longer has, if [`Start::Earliest`] was requested.
+    pub(crate) fn missing_history(&self) -> Option<RangeInclusive<u64>> {
         self.missing_history.clone()
     }
 
-    /// Returns the next item in the order of the log; waits until there is one. An error stops the queue: nothing comes
-    /// after it. Cancel safe: no item is lost if the call is dropped.
-    ///
-    /// Drop a batch before you wait for the next: it counts towards the in-flight limits until then, and a file that needs
-    /// all of a limit waits for it.
-    pub async fn next(&mut self) -> Result<Received, QueueError> {
+    /// Returns the next item in the order of the log; waits until there is one. Cancel safe.
+    pub(crate) async fn next(&mut self) -> Result<Received, CoreError> {
         loop {
             if let Some(received) = self.next_or_nothing().await? {
                 return Ok(received);
@@ -316,14 +303,14 @@ impl Consumer {
         }
     }
 
-    /// Checks the log at once for a missing version, or for having been replaced by another log. Otherwise this is done
-    /// after some idle seconds. [`Consumer::next_or_nothing`] returns the result.
-    pub fn ask(&self) {
+    /// Checks the log at once for a missing version, or for having been replaced by another log.
+    pub(crate) fn ask(&self) {
         self.asked.notify_one();
     }
 
-    /// Like [`Consumer::next`], but returns `None` if [`Consumer::ask`] was called and everything in the log was delivered.
-    pub async fn next_or_nothing(&mut self) -> Result<Option<Received>, QueueError> {
+    /// Like [`Consumer::next`], but returns `None` if [`Consumer::ask`] was called and everything in the log was
+    /// delivered.
+    pub(crate) async fn next_or_nothing(&mut self) -> Result<Option<Received>, CoreError> {
         loop {
             match self.follow().await? {
                 Followed::Received(received) => return Ok(Some(received)),
@@ -334,7 +321,7 @@ impl Consumer {
     }
 
     /// Like [`Consumer::next_or_nothing`], but also returns the versions.
-    pub(crate) async fn follow(&mut self) -> Result<Followed, QueueError> {
+    pub(crate) async fn follow(&mut self) -> Result<Followed, CoreError> {
         if self.failed {
             return Err(stopped());
         }
@@ -346,14 +333,14 @@ impl Consumer {
         followed
     }
 
-    async fn following(&mut self) -> Result<Followed, QueueError> {
+    async fn following(&mut self) -> Result<Followed, CoreError> {
         if self.head.is_none() {
             self.head = Some(self.coming.recv().await.ok_or_else(stopped)?);
         }
         // A fetch stays in `head` until it is complete, so that it isn't lost if this call is dropped.
         if let Some(Next::Fetching(fetch)) = &mut self.head {
             let since = *self.fetching.0.get_or_insert_with(Instant::now);
-            let Fetched { received, rest } = fetch.await.map_err(QueueError::from).flatten()?;
+            let Fetched { received, rest } = fetch.await.map_err(CoreError::from).flatten()?;
             self.fetching = (None, since.elapsed());
             self.head = rest.map(|rest| Next::Fetching(tokio::spawn(rest.run())));
             return Ok(Followed::Received(received));
@@ -365,8 +352,8 @@ impl Consumer {
     }
 }
 
-fn stopped() -> QueueError {
-    QueueError::TaskEnded("the queue has stopped".to_owned())
+fn stopped() -> CoreError {
+    CoreError::TaskEnded("the queue has stopped".to_owned())
 }
 
 struct Follower {
@@ -376,6 +363,7 @@ struct Follower {
     /// The latest version when the table was opened. Its schema also applies to all earlier versions.
     latest: Option<u64>,
     layout: Arc<Layout>,
+    with_keys: bool,
     bounds: Bounds,
     is_full: Arc<AtomicBool>,
     /// What is read; `None` if this isn't for a subscription.
@@ -412,10 +400,8 @@ impl Follower {
 
     /// Reads the following files by this schema, which has passed [`Access::check`] unless it is still empty.
     fn use_schema(&mut self, metadata: &Metadata) {
-        let with_keys =
-            self.lake.reads_keys() || self.selection.as_ref().is_some_and(|selection| selection.with_keys);
         if let Ok(all) = layout(&self.tail.protocol, metadata) {
-            self.layout = Arc::new(Layout { key: all.key.filter(|_| with_keys), ..all });
+            self.layout = Arc::new(Layout { key: all.key.filter(|_| self.with_keys), ..all });
         }
     }
 

@@ -20,11 +20,11 @@ use crate::blocking::off_the_runtime;
 use crate::data::columns::Layout;
 use crate::data::parquet_file::{self, Decoded, Decoder};
 use crate::data::stamps::Stamps;
-use crate::error::{QueueError, shortened};
+use crate::error::{CoreError, shortened};
 use crate::log::entry::{Add, Entry, Origin};
 use crate::log::lake::Lake;
 use crate::log::requests::{LISTED_PAUSE, LISTED_TRIES};
-use crate::storage::{RequestFailed, one_line};
+use crate::storage::{Cause, RequestFailed, one_line};
 use s3mq_clock::{Anchor, thread_cpu_us};
 
 /// How often a file is requested while the listing contradicts the answers.
@@ -89,19 +89,20 @@ fn timed<T>(work: impl FnOnce() -> T) -> (T, i64) {
 }
 
 /// The inner error is what is wrong with the file.
-type Attempt<T> = Result<Result<T, String>, QueueError>;
+type Attempt<T> = Result<Result<T, String>, CoreError>;
 
 /// Reads an entry again before messages are skipped because of what it says. Entries have no checksum.
 pub(super) async fn confirm_entry(
     lake: &Lake,
     version: u64,
     is_as_before: impl Fn(&Entry) -> bool,
-) -> Result<(), QueueError> {
+) -> Result<(), CoreError> {
     let again = lake.read_entry(version).await?;
     if again.is_none_or(|bytes| Entry::parse(&bytes).is_ok_and(|entry| is_as_before(&entry))) {
         return Ok(());
     }
-    Err(QueueError::Request {
+    Err(CoreError::Request {
+        cause: Cause::Other,
         what: format!("GET of version {version} of {}", lake.describe()),
         detail: "two answers differ; check any gateway, and start again".to_owned(),
     })
@@ -109,8 +110,8 @@ pub(super) async fn confirm_entry(
 
 impl Fetch {
     /// Returns the messages of the file, or as many as there is room for.
-    pub(crate) async fn run(mut self) -> Result<Fetched, QueueError> {
-        let key = self.lake.data_key(&self.add.path).map_err(|place| QueueError::Unsupported {
+    pub(crate) async fn run(mut self) -> Result<Fetched, CoreError> {
+        let key = self.lake.data_key(&self.add.path).map_err(|place| CoreError::Unsupported {
             action: "read",
             place: self.lake.describe(),
             reason: format!(
@@ -146,7 +147,7 @@ impl Fetch {
     }
 
     /// Whether a file is lost that has been absent or damaged in so many answers.
-    async fn is_lost(&mut self, key: &Path, tries: u32) -> Result<bool, QueueError> {
+    async fn is_lost(&mut self, key: &Path, tries: u32) -> Result<bool, CoreError> {
         let what = |method| format!("{method} of data file {}", self.lake.describe_key(key));
         let listed = self.lake.store().listed_size(key).await;
         match (listed.map_err(|error| self.lake.failed(what("LIST"), &error))?, self.fetched_bytes) {
@@ -154,7 +155,8 @@ impl Fetch {
             _ if tries < MAX_TRIES => Ok(false),
             // The store itself keeps saying so, and its listings can have stale keys.
             (_, None) => Ok(true),
-            (_, Some(bytes)) => Err(QueueError::Request {
+            (_, Some(bytes)) => Err(CoreError::Request {
+                cause: Cause::Other,
                 what: what("GET"),
                 detail: format!(
                     "its answer of {bytes} bytes is not the object that the store lists; check any gateway"
@@ -232,7 +234,7 @@ impl Fetch {
         Ok(Ok(Decoding { decoder, part_bytes: part_bytes.max(file_bytes), fetched_us, took_us }))
     }
 
-    async fn get(&mut self, key: &Path) -> Result<Option<Bytes>, QueueError> {
+    async fn get(&mut self, key: &Path) -> Result<Option<Bytes>, CoreError> {
         let read = match self.is_backlog {
             true => self.lake.read_backlog_file(key, self.add.size).await,
             false => self.lake.read_data_file(key, self.add.size).await,
@@ -244,14 +246,15 @@ impl Fetch {
     }
 
     /// The error for a GET that failed. MinIO answers 503 for ever for an object that has rotted on its disks.
-    async fn explain(&mut self, key: &Path, error: object_store::Error) -> QueueError {
+    async fn explain(&mut self, key: &Path, error: object_store::Error) -> CoreError {
         let is_refused = RequestFailed::among_causes(&error)
             .is_some_and(|failed| failed.is_retryable && failed.outcome.status >= Some(500));
         let entry = tokio::time::timeout(LAST_LOOK, self.lake.read_entry(self.next.version));
         if !is_refused || !matches!(entry.await, Ok(Ok(_))) {
             return self.lake.failed_file(key, &error);
         }
-        QueueError::Request {
+        CoreError::Request {
+            cause: Cause::Other,
             what: format!("GET of data file {}", self.lake.describe_key(key)),
             detail: format!(
                 "{}; other objects can be read, so if that lasts, restore the file, or delete it to have its messages \

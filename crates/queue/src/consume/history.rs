@@ -6,7 +6,7 @@ use std::ops::{Range, RangeInclusive};
 
 use futures::{StreamExt, TryStreamExt, future, stream};
 
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::entries::Entries;
 use crate::log::entry::{Add, EndOfStream, Entry};
 use crate::log::lake::Lake;
@@ -36,7 +36,7 @@ pub(super) struct History {
 
 impl History {
     /// Reads up to the first entry that is missing or broken.
-    pub(super) async fn read(lake: &Lake, versions: RangeInclusive<u64>) -> Result<Self, QueueError> {
+    pub(super) async fn read(lake: &Lake, versions: RangeInclusive<u64>) -> Result<Self, CoreError> {
         let mut history = Self::default();
         let mut entries = Entries::new(lake, versions);
         while let Some(read) = entries.next().await? {
@@ -59,7 +59,7 @@ impl History {
         lake: &Lake,
         oldest: u64,
         table: &Opened,
-    ) -> Result<Option<Self>, QueueError> {
+    ) -> Result<Option<Self>, CoreError> {
         let is_ours = is_created_by_s3mq(&table.metadata);
         let mut old = Vec::new();
         // A queue's log is long, and retention keeps the files of all its entries. So it is read twice only if the table's
@@ -91,7 +91,7 @@ impl History {
 }
 
 /// When the log's first version was committed, in Unix milliseconds, and the files that it adds.
-async fn first_commit(lake: &Lake, oldest: u64) -> Result<Option<(i64, Vec<Add>)>, QueueError> {
+async fn first_commit(lake: &Lake, oldest: u64) -> Result<Option<(i64, Vec<Add>)>, CoreError> {
     let Some(read) = Entries::new(lake, [oldest]).next().await? else { return Ok(None) };
     // The later of the two, since a file that only seems old costs time, and one that is missed its rows.
     let of_entry = |entry: Entry| {
@@ -102,7 +102,7 @@ async fn first_commit(lake: &Lake, oldest: u64) -> Result<Option<(i64, Vec<Add>)
 
 /// Whether VACUUM has deleted the first file that retention would have expired, or the first that it would have compacted.
 /// What the latest version adds is still in the table, so `versions` ends before it.
-async fn is_first_file_gone(lake: &Lake, versions: Range<u64>, files: &Survey) -> Result<bool, QueueError> {
+async fn is_first_file_gone(lake: &Lake, versions: Range<u64>, files: &Survey) -> Result<bool, CoreError> {
     let mut is_first = true;
     // Version 0 of a queue adds nothing.
     for version in (versions.start.max(1)..versions.end).take(MAX_LOOKED_AT) {
@@ -120,7 +120,7 @@ async fn is_first_file_gone(lake: &Lake, versions: Range<u64>, files: &Survey) -
     Ok(false)
 }
 
-async fn is_gone(lake: &Lake, path: String) -> Result<bool, QueueError> {
+async fn is_gone(lake: &Lake, path: String) -> Result<bool, CoreError> {
     let Ok(key) = lake.data_key(&path) else { return Ok(false) };
     Ok(lake.written_ms(&key).await?.is_none())
 }

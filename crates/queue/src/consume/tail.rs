@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::consumer::ConsumerOptions;
 use super::discovery::{Asked, Prefetched, Schedule};
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::backlog::{Backlog, MIN_BACKLOG};
 use crate::log::cleaned::held_no_message;
 use crate::log::entry::{Entry, Protocol};
@@ -136,7 +136,7 @@ impl Tail {
 
     /// Waits for the next version, and returns it with its entry. Returns `None` if `asked` was notified and the log has
     /// nothing more.
-    pub(crate) async fn next(&mut self) -> Result<Option<(u64, Entry)>, QueueError> {
+    pub(crate) async fn next(&mut self) -> Result<Option<(u64, Entry)>, CoreError> {
         if let Some(bytes) = self.next_of_backlog().await? {
             let (version, entry) = self.found(self.next, bytes).await?;
             self.schedule.passed(version, &entry);
@@ -185,7 +185,7 @@ impl Tail {
     }
 
     /// The next entry if the consumer is behind.
-    async fn next_of_backlog(&mut self) -> Result<Option<Bytes>, QueueError> {
+    async fn next_of_backlog(&mut self) -> Result<Option<Bytes>, CoreError> {
         if self.found_at_once >= self.look_after {
             self.look_after = (2 * self.look_after).min(MAX_LOOK_AFTER);
             (self.backlog, self.found_at_once) = (Some(Backlog::from(&self.lake, self.next)), 0);
@@ -211,9 +211,9 @@ impl Tail {
         self.schedule.prefetched(path)
     }
 
-    async fn found(&mut self, version: u64, bytes: Bytes) -> Result<(u64, Entry), QueueError> {
+    async fn found(&mut self, version: u64, bytes: Bytes) -> Result<(u64, Entry), CoreError> {
         (self.check_at, self.probed) = (Instant::now() + self.idle_after, 0);
-        let entry = Entry::parse(&bytes).map_err(|detail| QueueError::BadEntry { version, detail })?;
+        let entry = Entry::parse(&bytes).map_err(|detail| CoreError::BadEntry { version, detail })?;
         self.check_table(version, &entry).await?;
         // Only versions after `opened` are checked. The state at that version was checked when the table was opened, and
         // older entries may have been without `data`. If the `metaData` has no schema yet, a later entry will bring it.
@@ -228,14 +228,14 @@ impl Tail {
             return Err(deletion_vectors(&self.lake, version));
         }
         if entry.removes_rows && !self.ignore_removes {
-            return Err(QueueError::RowsRemoved { version });
+            return Err(CoreError::RowsRemoved { version });
         }
         (self.next, self.read) = (version + 1, Some((version, bytes)));
         Ok((version, entry))
     }
 
     /// Fails if the entry is that of a table which has replaced ours.
-    async fn check_table(&mut self, version: u64, entry: &Entry) -> Result<(), QueueError> {
+    async fn check_table(&mut self, version: u64, entry: &Entry) -> Result<(), CoreError> {
         let pause = std::mem::replace(&mut self.read_at, Instant::now()).elapsed();
         if self.lake.table_id().is_none() {
             // The table didn't exist when the consumer was opened.
@@ -251,11 +251,11 @@ impl Tail {
 
     /// The error for an entry that can't be read. If the store lists the entry, the error has the versions that can't be
     /// delivered.
-    async fn what_is_lost(&self, version: u64, error: QueueError) -> QueueError {
+    async fn what_is_lost(&self, version: u64, error: CoreError) -> CoreError {
         let detail = match &error {
-            QueueError::Request { what, detail } => format!("{what} failed: {detail}"),
+            CoreError::Request { what, detail, .. } => format!("{what} failed: {detail}"),
             // If no other requests are sent, one entry that always fails looks like a store that doesn't answer.
-            QueueError::Stalled { answer, seconds, detail, .. } => format!(
+            CoreError::Stalled { answer, seconds, detail, .. } => format!(
                 "{detail} failed: the store {answer} to it for {seconds:.0} s, and answers other requests"
             ),
             _ => return error,
@@ -264,14 +264,14 @@ impl Tail {
         let listed = self.lake.list_versions(version.checked_sub(1), usize::MAX);
         match tokio::time::timeout(LAST_LOOK, listed).await {
             Ok(Ok(versions)) if versions.first() == Some(&version) => {
-                QueueError::Unreadable { lost: version..=versions[versions.len() - 1], detail }
+                CoreError::Unreadable { lost: version..=versions[versions.len() - 1], detail }
             }
             _ => error,
         }
     }
 
     /// Looks for the awaited version and later ones in a listing of the log, or by requesting them.
-    async fn look_beyond(&mut self) -> Result<Beyond, QueueError> {
+    async fn look_beyond(&mut self) -> Result<Beyond, CoreError> {
         let awaited = self.next;
         // The latest version that is known to have existed. It is there unless the log was cleaned or replaced.
         let known = self.read.as_ref().map(|(read, _)| *read).max(self.opened);
@@ -301,7 +301,7 @@ impl Tail {
             }
             let detail =
                 format!("GET of version {awaited} failed: the store lists it and says that it isn't there");
-            return Err(QueueError::Unreadable { lost: awaited..=awaited, detail });
+            return Err(CoreError::Unreadable { lost: awaited..=awaited, detail });
         };
         refuse_replaced(&self.lake).await?;
         // If the store doesn't list in order, a listing is read to its end anyway, so use all of it: the first version that
@@ -320,18 +320,18 @@ impl Tail {
             {
                 let gone = awaited..=later - 1;
                 if !held_no_message(&self.lake, &gone).await? {
-                    return Err(QueueError::CleanedAway { gone, oldest: later });
+                    return Err(CoreError::CleanedAway { gone, oldest: later });
                 }
                 self.next = later;
                 Ok(Beyond::Late)
             }
-            _ => Err(QueueError::Gap { missing: awaited..=later - 1, next: later }),
+            _ => Err(CoreError::Gap { missing: awaited..=later - 1, next: later }),
         }
     }
 
     /// Requests `known` and some versions from the awaited one on, and returns those that exist. A gap of up to 2^15 versions
     /// shows once as many follow it. Each time other versions are tried, so that fewer show in the end too.
-    async fn probe(&mut self, known: Option<u64>) -> Result<Vec<u64>, QueueError> {
+    async fn probe(&mut self, known: Option<u64>) -> Result<Vec<u64>, CoreError> {
         let (lake, next, turn) = (&self.lake, self.next, self.probed);
         self.probed += 1;
         let ahead =
@@ -340,13 +340,13 @@ impl Tail {
         versions.sort_unstable();
         versions.dedup();
         let is_there =
-            |version| async move { Ok::<_, QueueError>(lake.poll_entry(version).await?.0.map(|_| version)) };
+            |version| async move { Ok::<_, CoreError>(lake.poll_entry(version).await?.0.map(|_| version)) };
         let found = stream::iter(versions).map(is_there).buffered(PROBES_AT_ONCE).try_collect::<Vec<_>>();
         Ok(found.await?.into_iter().flatten().collect())
     }
 
     /// Checks that the entry that was read last hasn't changed. A log that replaced this one may end at the same version.
-    async fn same_as_read(&self) -> Result<(), QueueError> {
+    async fn same_as_read(&self) -> Result<(), CoreError> {
         let Some((known, bytes)) = &self.read else { return refuse_replaced(&self.lake).await };
         match self.lake.read_entry(*known).await? {
             Some(now) if now != bytes => Err(self.lake.made_anew(*known)),

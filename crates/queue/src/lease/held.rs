@@ -9,7 +9,8 @@ use s3mq_clock::boottime_ns;
 use tokio::sync::{mpsc, oneshot, watch::Sender};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::{DELETER, LeaseError, LeaseObject, LeaseState, RENEWALS, Record, Taken, Watch};
+use super::{DELETER, LeaseObject, LeaseState, RENEWALS, Record, Taken, Watch};
+use crate::error::CoreError;
 use crate::storage::Store;
 
 /// Long enough for a retry that is in its longest pause, and the writes after it.
@@ -81,14 +82,14 @@ impl<T: LeaseState> Taken<T> {
                     held.writes.fetch_add(1, SeqCst);
                     (record, version) = (next, written);
                     if is_released {
-                        held.over.send_replace(Some(LeaseError::Ended(object.key.clone())));
+                        held.over.send_replace(Some(CoreError::LeaseEnded(object.key.clone())));
                     }
                     Ok(())
                 }
                 Ok(Err(current)) => {
                     let (key, holder) = (object.key.clone(), object.successor(&current, unanswered));
                     tracing::error!("{key} was taken over by {holder}");
-                    let lost = LeaseError::Superseded { key, generation: record.generation, holder };
+                    let lost = CoreError::Superseded { key, generation: record.generation, holder };
                     held.over.send_replace(Some(lost.clone()));
                     Err(lost)
                 }
@@ -117,7 +118,7 @@ impl<T: LeaseState> Taken<T> {
 struct Request {
     /// Whether that gives the lease back.
     is_release: bool,
-    answer: oneshot::Sender<Result<(), LeaseError>>,
+    answer: oneshot::Sender<Result<(), CoreError>>,
 }
 
 /// A lease that is renewed. [`Lease::release`] gives it back; if it is dropped, it runs out.
@@ -134,25 +135,21 @@ struct LeaseStatus {
     /// When it runs out, on the boot-time clock.
     ends_ns: AtomicU64,
     /// Why it ended.
-    over: Sender<Option<LeaseError>>,
+    over: Sender<Option<CoreError>>,
     /// Why the last write failed, after all its retries.
-    failure: Sender<Option<LeaseError>>,
+    failure: Sender<Option<CoreError>>,
     /// How often the object was written.
     writes: AtomicU64,
 }
 
 impl Lease {
-    /// Takes the lease at `key` for `duration`; `holder` is shown to others. If another process holds it, waits until that
-    /// one renews it, which is an error, or the lease runs out.
-    ///
-    /// # Errors
-    /// See [`LeaseError`]; never [`LeaseError::Superseded`].
-    pub async fn acquire(
+    /// Takes the lease at `key` for `duration`; `holder` is shown to others.
+    pub(crate) async fn take(
         store: &Store,
         key: Path,
         holder: &str,
         duration: Duration,
-    ) -> Result<Self, LeaseError> {
+    ) -> Result<Self, CoreError> {
         let (object, mut watch) = (LeaseObject::<()>::new(store, key), Watch::default());
         let taken = object.take(&mut watch, holder, duration, |_| Ok(()));
         Ok(taken.await?.keep(duration, || ()))
@@ -170,21 +167,21 @@ impl Lease {
     }
 
     /// Why it has ended; `None` if it hasn't.
-    pub(crate) fn is_over(&self) -> Option<LeaseError> {
+    pub(crate) fn is_over(&self) -> Option<CoreError> {
         self.held.over.borrow().clone()
     }
 
     /// Why the last write failed, after all its retries; `None` if it didn't.
-    pub(crate) fn failure(&self) -> Option<LeaseError> {
+    pub(crate) fn failure(&self) -> Option<CoreError> {
         self.held.failure.borrow().clone()
     }
 
     /// Runs the last writes of a holder. If renewals have failed already, the store has had its time, and these get
     /// [`LAST_TRY`] more.
-    pub(crate) async fn last_writes<E: From<LeaseError>>(
+    pub(crate) async fn last_writes(
         &self,
-        writes: impl Future<Output = Result<(), E>>,
-    ) -> Result<(), E> {
+        writes: impl Future<Output = Result<(), CoreError>>,
+    ) -> Result<(), CoreError> {
         let given_up = async {
             loop {
                 let _ = self.held.failure.subscribe().wait_for(Option::is_some).await;
@@ -197,7 +194,7 @@ impl Lease {
         tokio::select! {
             biased;
             written = writes => written,
-            failure = given_up => Err(failure.into()),
+            failure = given_up => Err(failure),
         }
     }
 
@@ -207,40 +204,40 @@ impl Lease {
     }
 
     /// Saves the state. It is durable when this returns.
-    pub(crate) async fn flush(&self) -> Result<(), LeaseError> {
+    pub(crate) async fn flush(&self) -> Result<(), CoreError> {
         self.write(false).await
     }
 
     /// Saves the state and gives the lease back.
-    pub(crate) async fn end(&self) -> Result<(), LeaseError> {
+    pub(crate) async fn end(&self) -> Result<(), CoreError> {
         self.write(true).await
     }
 
-    async fn write(&self, is_release: bool) -> Result<(), LeaseError> {
+    async fn write(&self, is_release: bool) -> Result<(), CoreError> {
         let (answer, answered) = oneshot::channel();
         let _ = self.requests.send(Request { is_release, answer });
         match answered.await {
             Ok(written) => written,
             // The renewing task has ended.
-            Err(_) => Err(self.is_over().unwrap_or_else(|| LeaseError::Ended(self.key.clone()))),
+            Err(_) => Err(self.is_over().unwrap_or_else(|| CoreError::LeaseEnded(self.key.clone()))),
         }
     }
 
     /// Stops renewing it, so that it runs out as after a crash.
     pub(crate) fn abandon(&self) {
-        self.stop(LeaseError::Ended(self.key.clone()));
+        self.stop(CoreError::LeaseEnded(self.key.clone()));
     }
 
     /// Stops renewing it, because what it is a lease of was deleted.
     pub(crate) fn deleted(&self) {
-        self.stop(LeaseError::Superseded {
+        self.stop(CoreError::Superseded {
             key: self.key.clone(),
             generation: self.generation,
             holder: DELETER.to_owned(),
         });
     }
 
-    fn stop(&self, why: LeaseError) {
+    fn stop(&self, why: CoreError) {
         self.held.over.send_if_modified(|over| {
             let is_held = over.is_none();
             over.get_or_insert(why);
@@ -252,7 +249,7 @@ impl Lease {
     pub async fn superseded(&self) -> String {
         let mut over = self.held.over.subscribe();
         loop {
-            if let Some(LeaseError::Superseded { holder, .. }) = over.borrow_and_update().clone() {
+            if let Some(CoreError::Superseded { holder, .. }) = over.borrow_and_update().clone() {
                 return holder;
             }
             if over.changed().await.is_err() {

@@ -20,8 +20,9 @@ use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 use uuid::Uuid;
 
+use crate::error::CoreError;
 use crate::random;
-use crate::storage::{Hedge, StorageError, Store};
+use crate::storage::{Hedge, Store, StoreError};
 
 pub use held::Lease;
 pub(super) use watch::Watch;
@@ -36,46 +37,6 @@ pub(super) const POLL: Duration = Duration::from_secs(1);
 const MAX_TRIES: u32 = 5;
 
 const DELETER: &str = "a process that deleted it";
-
-/// Why a lease can't be taken, or was lost.
-#[derive(Clone, Debug, thiserror::Error)]
-pub enum LeaseError {
-    /// Another process holds it, and renews it.
-    #[error("{key} is held by {holder}")]
-    Held {
-        /// The lease's object.
-        key: Path,
-        /// The holder, in its own words.
-        holder: String,
-    },
-    /// Another process has taken it over. The previous holder must stop.
-    #[error("{key} was taken over by {holder}, after generation {generation}")]
-    Superseded {
-        /// The lease's object.
-        key: Path,
-        /// The generation that was taken over.
-        generation: u64,
-        /// The new holder, in its own words.
-        holder: String,
-    },
-    /// Another program's object has the key of the lease.
-    #[error("an object is at {0} that s3mq didn't write")]
-    Foreign(Path),
-    /// It was given back or abandoned.
-    #[error("the lease {0} has ended")]
-    Ended(Path),
-    /// The store ignores `If-Match`.
-    #[error("the store doesn't keep to the condition of a PUT of {0} (`If-Match` and the ETag that it gave)")]
-    NoConditions(Path),
-    /// The store failed.
-    #[error("{key}: {detail}")]
-    Store {
-        /// The lease's object.
-        key: Path,
-        /// The error.
-        detail: String,
-    },
-}
 
 /// State that the holder saves in the lease's object.
 pub(super) trait LeaseState:
@@ -137,7 +98,7 @@ impl<T: LeaseState> LeaseObject<T> {
     }
 
     /// The record and its version; `None` if the store says twice that there is no object.
-    pub(super) async fn read(&self) -> Result<Option<(Record<T>, UpdateVersion)>, LeaseError> {
+    pub(super) async fn read(&self) -> Result<Option<(Record<T>, UpdateVersion)>, CoreError> {
         match self.read_once().await? {
             None => self.read_once().await,
             found => Ok(found),
@@ -146,7 +107,7 @@ impl<T: LeaseState> LeaseObject<T> {
 
     /// The record and its version. If there seems to be none, writes one with this state that nobody holds. Only that
     /// write proves that the object was missing, and it makes later writes of a former holder fail.
-    pub(super) async fn read_or_fence(&self, state: T) -> Result<(Record<T>, UpdateVersion), LeaseError> {
+    pub(super) async fn read_or_fence(&self, state: T) -> Result<(Record<T>, UpdateVersion), CoreError> {
         let ended = Record::unheld(state);
         for _ in 0..MAX_TRIES {
             if let Some(found) = self.read_once().await? {
@@ -159,7 +120,7 @@ impl<T: LeaseState> LeaseObject<T> {
             }
         }
         let detail = "the store says that it exists, but it can't be read".to_owned();
-        Err(LeaseError::Store { key: self.key.clone(), detail })
+        Err(CoreError::LeaseStore { key: self.key.clone(), error: StoreError::other(detail) })
     }
 
     /// Changes an object that is never held, and returns its new version.
@@ -168,7 +129,7 @@ impl<T: LeaseState> LeaseObject<T> {
     }
 
     /// The record and its version. `None` doesn't prove that there is no object.
-    pub(super) async fn read_once(&self) -> Result<Option<(Record<T>, UpdateVersion)>, LeaseError> {
+    pub(super) async fn read_once(&self) -> Result<Option<(Record<T>, UpdateVersion)>, CoreError> {
         // Its holder may be writing it, and MinIO lets a GET sleep that meets a PUT.
         let get = |_| {
             let (objects, key) = (self.store.objects().clone(), self.key.clone());
@@ -183,7 +144,7 @@ impl<T: LeaseState> LeaseObject<T> {
         let bytes = object.bytes().await.map_err(|error| self.failed(&error))?;
         match serde_json::from_slice(&bytes) {
             Ok(record) => Ok(Some((record, version))),
-            Err(_) => Err(LeaseError::Foreign(self.key.clone())),
+            Err(_) => Err(CoreError::LeaseForeign(self.key.clone())),
         }
     }
 
@@ -198,7 +159,7 @@ impl<T: LeaseState> LeaseObject<T> {
         &self,
         record: &Record<T>,
         mut version: UpdateVersion,
-    ) -> Result<Result<UpdateVersion, Record<T>>, LeaseError> {
+    ) -> Result<Result<UpdateVersion, Record<T>>, CoreError> {
         for _ in 0..MAX_TRIES {
             match self.put(record, PutMode::Update(version)).await {
                 Ok(version) => return Ok(Ok(version)),
@@ -217,12 +178,12 @@ impl<T: LeaseState> LeaseObject<T> {
                 }
             }
         }
-        Err(LeaseError::NoConditions(self.key.clone()))
+        Err(CoreError::NoConditions(self.key.clone()))
     }
 
     /// Ends the lease of a holder that doesn't renew it, so that its later writes fail. Returns `false` if it has renewed
     /// the lease after all.
-    pub(super) async fn expel(&self, record: Record<T>, version: UpdateVersion) -> Result<bool, LeaseError> {
+    pub(super) async fn expel(&self, record: Record<T>, version: UpdateVersion) -> Result<bool, CoreError> {
         let generation = record.generation + 1;
         let ended = Record { generation, holder: None, id: random::id(), ..record };
         Ok(self.write(&ended, version).await?.is_ok())
@@ -231,13 +192,13 @@ impl<T: LeaseState> LeaseObject<T> {
     /// Takes the lease for `duration`; `holder` is shown to others. If another process holds it, waits until that one
     /// renews it, which is an error, or the lease runs out. `watch` knows for how long it has stayed the same. `next`
     /// returns the new state, given the old record.
-    pub(super) async fn take<E: From<LeaseError>>(
+    pub(super) async fn take(
         self,
         watch: &mut Watch,
         holder: &str,
         duration: Duration,
-        next: impl Fn(Option<&Record<T>>) -> Result<T, E>,
-    ) -> Result<Taken<T>, E> {
+        next: impl Fn(Option<&Record<T>>) -> Result<T, CoreError>,
+    ) -> Result<Taken<T>, CoreError> {
         let id = random::id();
         let (mut refused, mut is_said, mut was_left, mut sent_ns) = (0, false, false, 0);
         loop {
@@ -251,7 +212,7 @@ impl<T: LeaseState> LeaseObject<T> {
                     if record.holder.is_some() {
                         let holder = record.holder();
                         let Some(left) = watch.time_left(&self, &record, &version).await? else {
-                            return Err(LeaseError::Held { key: self.key, holder }.into());
+                            return Err(CoreError::LeaseHeld { key: self.key, holder });
                         };
                         if !left.is_zero() {
                             if left < record.duration() / 2 && !std::mem::replace(&mut is_said, true) {
@@ -286,8 +247,8 @@ impl<T: LeaseState> LeaseObject<T> {
             match self.put(&record, mode).await {
                 Ok(version) => return Ok(Taken { object: self, record, version, sent_ns, was_left }),
                 Err(error) if is_refused(&error) && refused < MAX_TRIES => refused += 1,
-                Err(error) if is_refused(&error) => return Err(LeaseError::NoConditions(self.key).into()),
-                Err(error) => return Err(self.failed(&error).into()),
+                Err(error) if is_refused(&error) => return Err(CoreError::NoConditions(self.key)),
+                Err(error) => return Err(self.failed(&error)),
             }
         }
     }
@@ -302,10 +263,8 @@ impl<T: LeaseState> LeaseObject<T> {
         }
     }
 
-    fn failed(&self, error: &Error) -> LeaseError {
-        self.store.note_cause(&self.key, error);
-        let detail = StorageError::of_request(self.store.config(), "the lease", error).to_string();
-        LeaseError::Store { key: self.key.clone(), detail }
+    fn failed(&self, error: &Error) -> CoreError {
+        CoreError::LeaseStore { key: self.key.clone(), error: self.store.request_error("the lease", error) }
     }
 }
 
@@ -331,20 +290,20 @@ impl<T: LeaseState> Taken<T> {
     }
 
     /// Checks with two PUTs that the store respects conditions.
-    pub(super) async fn with_conditions(mut self) -> Result<Self, LeaseError> {
+    pub(super) async fn with_conditions(mut self) -> Result<Self, CoreError> {
         let Self { object, record, version, .. } = &mut self;
         let (before, renewed) = (version.clone(), Record { renewal: record.renewal + 1, ..record.clone() });
         *version = match object.write(&renewed, before.clone()).await? {
             Ok(version) => version,
             Err(current) => {
                 let (key, generation, holder) = (object.key.clone(), record.generation, current.holder());
-                return Err(LeaseError::Superseded { key, generation, holder });
+                return Err(CoreError::Superseded { key, generation, holder });
             }
         };
         *record = renewed;
         match object.put(record, PutMode::Update(before)).await {
             // It has replaced the wrong version.
-            Ok(_) => Err(LeaseError::NoConditions(object.key.clone())),
+            Ok(_) => Err(CoreError::NoConditions(object.key.clone())),
             Err(_) => Ok(self),
         }
     }

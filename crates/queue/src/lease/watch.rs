@@ -7,7 +7,8 @@ use std::time::Duration;
 use object_store::{PutMode, UpdateVersion};
 use s3mq_clock::boottime_ns;
 
-use super::{LeaseError, LeaseObject, LeaseState, RENEWALS, Record, is_refused};
+use super::{LeaseObject, LeaseState, RENEWALS, Record, is_refused};
+use crate::error::CoreError;
 use crate::storage::{MAX_BACKOFF, counting_attempts};
 
 /// What one process has seen of a lease's object, on its own clock.
@@ -42,7 +43,7 @@ impl Watch {
         object: &LeaseObject<T>,
         record: &Record<T>,
         version: &UpdateVersion,
-    ) -> Result<Option<Duration>, LeaseError> {
+    ) -> Result<Option<Duration>, CoreError> {
         let new = || Seen::now(version.e_tag.clone());
         let seen = self.0.get_or_insert_with(new);
         if seen.e_tag != version.e_tag {

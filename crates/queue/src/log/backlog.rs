@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::entries::Entries;
 use super::lake::Lake;
-use crate::error::QueueError;
+use crate::error::CoreError;
 
 /// Fewer versions aren't worth reading ahead.
 pub(crate) const MIN_BACKLOG: u64 = 8;
@@ -42,7 +42,7 @@ impl Backlog {
 
     /// The next entry, and when its GET was sent. Don't call it again after `None`: the backlog has ended, or its next entry
     /// is missing, and the caller has to find out why.
-    pub(crate) async fn next(&mut self) -> Result<Option<(Bytes, Instant)>, QueueError> {
+    pub(crate) async fn next(&mut self) -> Result<Option<(Bytes, Instant)>, CoreError> {
         loop {
             self.entries.extend_to(*self.end.borrow_and_update());
             if let Some(read) = self.entries.next().await? {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::entries::Entries;
 use super::lake::Lake;
-use crate::error::QueueError;
+use crate::error::CoreError;
 
 pub(crate) const CLEANED: &str = "_s3mq/cleaned.json";
 
@@ -20,19 +20,19 @@ struct Note {
 }
 
 /// The versions of the bound table that the note names.
-async fn noted(lake: &Lake) -> Result<Option<RangeInclusive<u64>>, QueueError> {
+async fn noted(lake: &Lake) -> Result<Option<RangeInclusive<u64>>, CoreError> {
     let bytes = lake.read_file_twice(&lake.prefix().join(CLEANED)).await?;
     let note = bytes.and_then(|bytes| serde_json::from_slice::<Note>(&bytes).ok());
     Ok(note.filter(|note| Some(&*note.table) == lake.table_id()).map(|note| note.without_messages))
 }
 
 /// Whether these deleted versions are known to have held no message.
-pub(crate) async fn held_no_message(lake: &Lake, gone: &RangeInclusive<u64>) -> Result<bool, QueueError> {
+pub(crate) async fn held_no_message(lake: &Lake, gone: &RangeInclusive<u64>) -> Result<bool, CoreError> {
     Ok(noted(lake).await?.is_some_and(|empty| empty.contains(gone.start()) && empty.contains(gone.end())))
 }
 
 /// Notes which versions right before `cut` hold no message, before those from `oldest` on are deleted.
-pub(crate) async fn note_before(lake: &Lake, oldest: u64, cut: u64) -> Result<(), QueueError> {
+pub(crate) async fn note_before(lake: &Lake, oldest: u64, cut: u64) -> Result<(), CoreError> {
     let (mut first, mut entries) = (cut, Entries::new(lake, (oldest..cut).rev()));
     while let Some(read) = entries.next().await?
         && let Ok(Some(entry)) = read.parse()

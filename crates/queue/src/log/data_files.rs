@@ -7,7 +7,7 @@ use uuid::Uuid;
 use super::MIN_DELETED_FILE_RETENTION;
 use super::entry::{ProducerEpoch, StoredFile};
 use super::lake::Lake;
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::random;
 use s3mq_clock::boottime_ns;
 
@@ -23,7 +23,7 @@ pub(crate) fn name(id: Uuid) -> String {
 }
 
 /// Stores files again, under new names, that have waited for their commit for so long that retention may delete them.
-pub(crate) async fn store_again_if_old(lake: &Lake, files: &mut [StoredFile]) -> Result<(), QueueError> {
+pub(crate) async fn store_again_if_old(lake: &Lake, files: &mut [StoredFile]) -> Result<(), CoreError> {
     let is_old = |sent_ns| Duration::from_nanos(boottime_ns() - sent_ns) > MIN_DELETED_FILE_RETENTION / 2;
     for StoredFile { path, upload, .. } in files {
         if let Some((body, sent_ns)) = upload.as_mut().filter(|(_, sent_ns)| is_old(*sent_ns)) {

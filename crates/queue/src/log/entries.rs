@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::entry::Entry;
 use super::lake::Lake;
-use crate::error::QueueError;
+use crate::error::CoreError;
 
 /// How many entries are requested ahead at first, and at most. That is more than are in flight, so that one slow answer
 /// doesn't hold up the rest.
@@ -37,9 +37,9 @@ pub(crate) struct ReadEntry {
 }
 
 impl ReadEntry {
-    pub(crate) fn parse(&self) -> Result<Option<Entry>, QueueError> {
+    pub(crate) fn parse(&self) -> Result<Option<Entry>, CoreError> {
         let entry = self.bytes.as_deref().map(Entry::parse).transpose();
-        entry.map_err(|detail| QueueError::BadEntry { version: self.version, detail })
+        entry.map_err(|detail| CoreError::BadEntry { version: self.version, detail })
     }
 }
 
@@ -50,7 +50,7 @@ pub(crate) struct Entries<I = Range<u64>> {
     lake: Lake,
     /// Those that aren't requested yet.
     versions: I,
-    requested: VecDeque<JoinHandle<Result<ReadEntry, QueueError>>>,
+    requested: VecDeque<JoinHandle<Result<ReadEntry, CoreError>>>,
     ahead: usize,
 }
 
@@ -61,7 +61,7 @@ impl<I: Iterator<Item = u64>> Entries<I> {
     }
 
     /// The next entry; `None` after the last. One counts as missing after two GETs. Cancel safe.
-    pub(crate) async fn next(&mut self) -> Result<Option<ReadEntry>, QueueError> {
+    pub(crate) async fn next(&mut self) -> Result<Option<ReadEntry>, CoreError> {
         while self.requested.len() <= self.ahead
             && let Some(version) = self.versions.next()
         {
@@ -94,7 +94,7 @@ impl<I> Drop for Entries<I> {
     }
 }
 
-async fn read_twice(lake: &Lake, version: u64) -> Result<ReadEntry, QueueError> {
+async fn read_twice(lake: &Lake, version: u64) -> Result<ReadEntry, CoreError> {
     match lake.read_backlog_entry(version).await? {
         ReadEntry { bytes: None, .. } => lake.read_backlog_entry(version).await,
         read => Ok(read),
@@ -107,7 +107,7 @@ pub(crate) async fn search(
     lake: &Lake,
     mut versions: Range<u64>,
     is_reached: impl Fn(&ReadEntry) -> bool,
-) -> Result<u64, QueueError> {
+) -> Result<u64, CoreError> {
     while !versions.is_empty() {
         let step = (versions.end - versions.start).div_ceil(PROBES);
         let probes = (versions.start + step - 1..versions.end).step_by(step as usize);
@@ -123,7 +123,7 @@ pub(crate) async fn search(
 }
 
 /// The latest version, given one that exists. Sends no LIST, and two GETs if `known` is the latest.
-pub(crate) async fn latest_version(lake: &Lake, mut known: u64) -> Result<u64, QueueError> {
+pub(crate) async fn latest_version(lake: &Lake, mut known: u64) -> Result<u64, CoreError> {
     // One 404 isn't believed.
     while lake.read_entry(known + 1).await?.is_some() || lake.read_entry(known + 1).await?.is_some() {
         let probes = [1, 4, 8, 12, 16, 20, 24].map(|bits| lake.read_backlog_entry(known + 1 + (1 << bits)));

@@ -17,19 +17,18 @@ use super::entries::ReadEntry;
 use super::entry::split_uri;
 use super::file_names::entry_name;
 use super::kept_entries::KeptEntries;
-use crate::error::{QueueError, shortened};
-use crate::storage::{Prefix, RequestFailed, StorageError, Store, one_line};
+use crate::error::{CoreError, Obstacle, shortened};
+use crate::storage::{Cause, Prefix, RequestFailed, Store, one_line};
 
 /// The place of a table: a store and a prefix. The table need not exist yet. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct Lake {
+pub(crate) struct Lake {
     store: Store,
     prefix: Prefix,
     log: LogStoreRef,
     discovery: Arc<Mutex<Discovery>>,
     /// `None` unless it is [bound](Lake::bound).
     identity: Option<Arc<OnceLock<Identity>>>,
-    reads_keys: bool,
     kept: Option<Arc<KeptEntries>>,
 }
 
@@ -61,9 +60,9 @@ pub struct Discovery {
 }
 
 impl Lake {
-    /// The table at `prefix` in the store's bucket. Sends no request. Fails if bucket and prefix don't make a valid URL.
-    pub fn new(store: &Store, prefix: Prefix) -> Result<Self, QueueError> {
-        let location = location(&store.config().bucket, &prefix).map_err(|error| QueueError::Table {
+    /// The table at `prefix` in the store's bucket.
+    pub(crate) fn new(store: &Store, prefix: Prefix) -> Result<Self, CoreError> {
+        let location = location(&store.config().bucket, &prefix).map_err(|error| CoreError::Table {
             action: "open",
             place: prefix.to_string(),
             detail: error.to_string(),
@@ -73,7 +72,7 @@ impl Lake {
 
     fn at(location: &Url, store: Store, prefix: Prefix) -> Self {
         let log = log_store(store.objects().clone(), location, &prefix);
-        Self { store, prefix, log, discovery: Arc::default(), identity: None, reads_keys: false, kept: None }
+        Self { store, prefix, log, discovery: Arc::default(), identity: None, kept: None }
     }
 
     /// The same table, for reading what it is like now: entries that the kernel has read aren't fetched again.
@@ -91,15 +90,14 @@ impl Lake {
         Self::at(self.log.root_url(), self.store.hiding(name), self.prefix.clone())
     }
 
-    /// The same place, bound to the first table that is opened with the returned value or its clones. Opening another table
-    /// with them fails with [`QueueError::MadeAnew`]. If this one is bound already, they share the table.
+    /// The same place, bound to the first table that is opened with the returned value or its clones.
     #[must_use]
-    pub fn bound(&self) -> Self {
+    pub(crate) fn bound(&self) -> Self {
         Self { identity: Some(self.identity.clone().unwrap_or_default()), ..self.clone() }
     }
 
-    /// The id of the table that it is [bound](Lake::bound) to, once one was opened. Store it with any position in the table.
-    pub fn table_id(&self) -> Option<&str> {
+    /// The id of the table that it is [bound](Lake::bound) to, once one was opened.
+    pub(crate) fn table_id(&self) -> Option<&str> {
         self.identity().map(|table| table.id.as_str())
     }
 
@@ -108,15 +106,15 @@ impl Lake {
     }
 
     /// Notes that the table here has this id at `version`. Fails if this is bound to another one.
-    pub(crate) fn found_table(&self, id: &str, is_ours: bool, version: u64) -> Result<(), QueueError> {
+    pub(crate) fn found_table(&self, id: &str, is_ours: bool, version: u64) -> Result<(), CoreError> {
         let bound = self.identity.as_ref().map(|bound| {
             bound.get_or_init(|| Identity { id: id.to_owned(), is_ours, aliases: Mutex::default() })
         });
         if bound.is_some_and(|bound| !bound.has(id)) { Err(self.made_anew(version)) } else { Ok(()) }
     }
 
-    pub(crate) fn made_anew(&self, known: u64) -> QueueError {
-        QueueError::MadeAnew { place: self.describe(), known }
+    pub(crate) fn made_anew(&self, known: u64) -> CoreError {
+        CoreError::MadeAnew { place: self.describe(), known }
     }
 
     /// The same table, for a writer that leaves no second copies of its files.
@@ -126,22 +124,12 @@ impl Lake {
 
     /// The same table, for consumers and producers that poll even if the store has notifications.
     #[must_use]
-    pub fn without_notifications(&self) -> Self {
+    pub(crate) fn without_notifications(&self) -> Self {
         Self { store: self.store.without_notifications(), ..self.clone() }
     }
 
-    /// The same table, for consumers and subscriptions that also read the keys of messages, which takes longer.
-    #[must_use]
-    pub fn with_keys(&self) -> Self {
-        Self { reads_keys: true, ..self.clone() }
-    }
-
-    pub(crate) fn reads_keys(&self) -> bool {
-        self.reads_keys
-    }
-
     /// How the consumers that were opened with this value or its clones have found their versions so far.
-    pub fn discovery(&self) -> Discovery {
+    pub(crate) fn discovery(&self) -> Discovery {
         Discovery { why_no_notifications: self.store.why_no_notifications(), ..self.discovery.lock().clone() }
     }
 
@@ -152,12 +140,12 @@ impl Lake {
     }
 
     /// The store the table is on.
-    pub fn store(&self) -> &Store {
+    pub(crate) fn store(&self) -> &Store {
         &self.store
     }
 
     /// The table's URL, for logs and errors.
-    pub fn describe(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         format!("s3://{}/{}", self.store.config().bucket, self.prefix)
     }
 
@@ -171,9 +159,9 @@ impl Lake {
     }
 
     /// The place of a directory below this one, or this place itself if `directory` is empty.
-    pub(crate) fn below(&self, directory: &str) -> Result<Self, QueueError> {
+    pub(crate) fn below(&self, directory: &str) -> Result<Self, CoreError> {
         let below = self.prefix.below(directory);
-        let failed = |detail| QueueError::Table { action: "open", place: self.key(directory), detail };
+        let failed = |detail| CoreError::Table { action: "open", place: self.key(directory), detail };
         Self::new(&self.store, below.map_err(failed)?)
     }
 
@@ -227,31 +215,32 @@ impl Lake {
         named.ok_or_else(|| unnamable.to_owned())
     }
 
-    pub(crate) fn failed(&self, what: String, error: &(dyn Error + 'static)) -> QueueError {
-        if let Some(refused) = self.refusal(error) {
+    pub(crate) fn failed(&self, what: String, error: &(dyn Error + 'static)) -> CoreError {
+        if let Some(refused) = self.store.diagnosis(error) {
             return refused.into();
         }
         match RequestFailed::among_causes(error) {
             Some(RequestFailed { outage: Some(outage), .. }) => self.stalled(what, *outage),
-            _ => QueueError::Request { what, detail: one_line(error) },
+            _ => CoreError::Request { what, detail: one_line(error), cause: Cause::new(error) },
         }
     }
 
     /// The error for a store that hasn't answered any request for this long.
-    pub(crate) fn stalled(&self, what: String, outage: Duration) -> QueueError {
+    pub(crate) fn stalled(&self, what: String, outage: Duration) -> CoreError {
         let (answer, said) = self.store.availability().failure();
         let (place, seconds) = (self.store.config().describe(), outage.as_secs_f64());
-        QueueError::Stalled { place, answer, seconds, detail: what + &said }
+        CoreError::Stalled { place, answer, seconds, detail: what + &said }
     }
 
     /// The error for a table that can't be opened, created or the like.
-    pub(crate) fn cannot(&self, action: &'static str, detail: String) -> QueueError {
-        QueueError::Table { action, place: self.describe(), detail }
+    pub(crate) fn cannot(&self, action: &'static str, detail: String) -> CoreError {
+        CoreError::Table { action, place: self.describe(), detail }
     }
 
-    /// The store's reason for refusing the credentials, if that caused the error.
-    pub(super) fn refusal(&self, error: &(dyn Error + 'static)) -> Option<StorageError> {
-        StorageError::of_failure(self.store.config(), error)
+    pub(crate) fn obstructed(&self, obstacle: Obstacle) -> CoreError {
+        let action = if obstacle == Obstacle::AppendOnly { "remove messages from" } else { "write to" };
+        let reason = obstacle.with_remedy(|remedy| self.store.words(remedy));
+        CoreError::Obstructed { obstacle, action, place: self.describe(), reason }
     }
 }
 

@@ -16,7 +16,7 @@ use uuid::Uuid;
 use super::entries::ReadEntry;
 use super::file_names::{entry_name, version_of_checkpoint, version_of_entry};
 use super::lake::Lake;
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::storage::{Created, Hedge, RequestFailed, counting_attempts, one_line, poll_options};
 
 /// How often an entry or data file that should exist is requested before it counts as missing, and the pause between two
@@ -37,7 +37,7 @@ pub(crate) enum Written {
 
 impl Lake {
     /// GETs a version's entry; `None` when it isn't there.
-    pub(crate) async fn read_entry(&self, version: u64) -> Result<Option<Bytes>, QueueError> {
+    pub(crate) async fn read_entry(&self, version: u64) -> Result<Option<Bytes>, CoreError> {
         let get = |_| {
             let log = self.log().clone();
             async move { log.read_commit_entry(version).await }
@@ -47,13 +47,13 @@ impl Lake {
     }
 
     /// GETs an entry that may not exist yet, and says whether a hedge overtook the GET. `None` proves nothing.
-    pub(crate) async fn poll_entry(&self, version: u64) -> Result<(Option<Bytes>, bool), QueueError> {
+    pub(crate) async fn poll_entry(&self, version: u64) -> Result<(Option<Bytes>, bool), CoreError> {
         let get = |_| get(self.store().objects().clone(), self.entry_key(version), poll_options());
         self.store().hedged(Hedge::Get, 0, get).await.map_err(|error| self.failed_entry(version, &error))
     }
 
     /// GETs one of many entries.
-    pub(crate) async fn read_backlog_entry(&self, version: u64) -> Result<ReadEntry, QueueError> {
+    pub(crate) async fn read_backlog_entry(&self, version: u64) -> Result<ReadEntry, CoreError> {
         if let Some(read) = self.kept_entry(version) {
             return Ok(read);
         }
@@ -73,14 +73,14 @@ impl Lake {
         Ok(read.map_err(|error| self.failed_entry(version, &error))?.0)
     }
 
-    fn failed_entry(&self, version: u64, error: &(dyn Error + 'static)) -> QueueError {
+    fn failed_entry(&self, version: u64, error: &(dyn Error + 'static)) -> CoreError {
         let entry = format!("{}/_delta_log/{}", self.describe(), entry_name(version));
         self.failed(format!("GET of version {version}, {entry}"), error)
     }
 
     /// GETs the entry of a listed version. Retries for a while if it isn't there, since a store may list an entry before it
     /// returns it.
-    pub(crate) async fn read_listed_entry(&self, version: u64) -> Result<Option<Bytes>, QueueError> {
+    pub(crate) async fn read_listed_entry(&self, version: u64) -> Result<Option<Bytes>, CoreError> {
         for _ in 1..LISTED_TRIES {
             if let Some(bytes) = self.read_entry(version).await? {
                 return Ok(Some(bytes));
@@ -97,7 +97,7 @@ impl Lake {
         version: u64,
         entry: Bytes,
         commit_id: Uuid,
-    ) -> Result<(Written, u32), QueueError> {
+    ) -> Result<(Written, u32), CoreError> {
         let entry = CommitOrBytes::LogBytes(entry);
         let (written, sent) =
             counting_attempts(self.log().write_commit_entry(version, entry, commit_id)).await;
@@ -108,7 +108,7 @@ impl Lake {
                 return Err(self.failed(format!("PUT of version {version} of {}", self.describe()), &error));
             }
             Err(error) => {
-                let refused = self.refusal(&error).map(|refused| refused.to_string());
+                let refused = self.store().diagnosis(&error).map(|refused| refused.to_string());
                 Written::Refused(refused.unwrap_or_else(|| one_line(&error)))
             }
         };
@@ -120,13 +120,13 @@ impl Lake {
         &self,
         after: Option<u64>,
         limit: usize,
-    ) -> Result<Vec<u64>, QueueError> {
+    ) -> Result<Vec<u64>, CoreError> {
         let list = || self.list("log", after, limit, version_of_entry);
         self.store().again_if_unsorted(list).await
     }
 
     /// The oldest version in the log; `None` if it has none.
-    pub(crate) async fn oldest_version(&self) -> Result<Option<u64>, QueueError> {
+    pub(crate) async fn oldest_version(&self) -> Result<Option<u64>, CoreError> {
         match self.list_versions(None, 1).await?.first() {
             Some(&listed) => self.first_of_run(listed).await.map(Some),
             None => Ok(self.read_entry(0).await?.map(|_| 0)),
@@ -134,7 +134,7 @@ impl Lake {
     }
 
     /// The first of the versions in a row that end with a listed one. A listing may lack keys that exist.
-    pub(crate) async fn first_of_run(&self, mut listed: u64) -> Result<u64, QueueError> {
+    pub(crate) async fn first_of_run(&self, mut listed: u64) -> Result<u64, CoreError> {
         while listed > 0 && self.read_entry(listed - 1).await?.is_some() {
             listed -= 1;
         }
@@ -142,13 +142,13 @@ impl Lake {
     }
 
     /// LISTs the versions after `after` that have a checkpoint, or a part of one; ascending.
-    pub(crate) async fn list_checkpoints(&self, after: Option<u64>) -> Result<Vec<u64>, QueueError> {
+    pub(crate) async fn list_checkpoints(&self, after: Option<u64>) -> Result<Vec<u64>, CoreError> {
         let list = || self.list("checkpoints", after, usize::MAX, version_of_checkpoint);
         self.store().again_if_unsorted(list).await
     }
 
     /// LISTs the log up to its first checkpoint.
-    pub(crate) async fn oldest_checkpoint(&self) -> Result<Option<u64>, QueueError> {
+    pub(crate) async fn oldest_checkpoint(&self) -> Result<Option<u64>, CoreError> {
         let list = || self.list("checkpoints", None, 1, version_of_checkpoint);
         Ok(self.store().again_if_unsorted(list).await?.first().copied())
     }
@@ -159,7 +159,7 @@ impl Lake {
         after: Option<u64>,
         limit: usize,
         version_of: fn(&str) -> Option<u64>,
-    ) -> Result<Vec<u64>, QueueError> {
+    ) -> Result<Vec<u64>, CoreError> {
         let log = self.prefix().child("_delta_log");
         let objects = self.store().objects();
         let mut listing = match after {
@@ -188,7 +188,7 @@ impl Lake {
         directory: &str,
         after: &str,
         max_age: Duration,
-    ) -> Result<Vec<Created>, QueueError> {
+    ) -> Result<Vec<Created>, CoreError> {
         let directory = directory.split('/').fold(self.prefix().clone(), |above, name| above.child(name));
         let list = || {
             let files =
@@ -203,17 +203,17 @@ impl Lake {
         Ok(recent.map(|file| Created { key: file.location, size: file.size }).collect())
     }
 
-    pub(crate) async fn read_file(&self, key: &Path) -> Result<Option<Bytes>, QueueError> {
+    pub(crate) async fn read_file(&self, key: &Path) -> Result<Option<Bytes>, CoreError> {
         let read = get(self.store().objects().clone(), key.clone(), GetOptions::default()).await;
         read.map_err(|error| self.failed_file(key, &error))
     }
 
-    pub(crate) fn failed_file(&self, key: &Path, error: &object_store::Error) -> QueueError {
+    pub(crate) fn failed_file(&self, key: &Path, error: &object_store::Error) -> CoreError {
         self.failed(format!("GET of data file {}", self.describe_key(key)), error)
     }
 
     /// Like [`Lake::read_file`], for a file whose absence decides something: one 404 isn't believed.
-    pub(crate) async fn read_file_twice(&self, key: &Path) -> Result<Option<Bytes>, QueueError> {
+    pub(crate) async fn read_file_twice(&self, key: &Path) -> Result<Option<Bytes>, CoreError> {
         match self.read_file(key).await? {
             None => self.read_file(key).await,
             found => Ok(found),
@@ -237,18 +237,18 @@ impl Lake {
 
     /// When an object was written, in Unix milliseconds of the store's clock, rounded down to seconds; `None` if it isn't
     /// there.
-    pub(crate) async fn written_ms(&self, key: &Path) -> Result<Option<i64>, QueueError> {
+    pub(crate) async fn written_ms(&self, key: &Path) -> Result<Option<i64>, CoreError> {
         Ok(self.head(key).await?.map(|object| object.last_modified.timestamp_millis()))
     }
 
     /// Whether both a GET and a listing lack a file that is never overwritten.
-    pub(crate) async fn lacks(&self, key: &Path) -> Result<bool, QueueError> {
+    pub(crate) async fn lacks(&self, key: &Path) -> Result<bool, CoreError> {
         let failed = |error| self.failed(format!("LIST of {}", self.describe_key(key)), &error);
         Ok(self.read_file(key).await?.is_none()
             && self.store().listed_size(key).await.map_err(failed)?.is_none())
     }
 
-    pub(crate) async fn head(&self, key: &Path) -> Result<Option<ObjectMeta>, QueueError> {
+    pub(crate) async fn head(&self, key: &Path) -> Result<Option<ObjectMeta>, CoreError> {
         match self.store().objects().head(key).await {
             Ok(object) => Ok(Some(object)),
             Err(object_store::Error::NotFound { .. }) => Ok(None),
@@ -256,7 +256,7 @@ impl Lake {
         }
     }
 
-    pub(crate) async fn write_file(&self, name: &str, body: Bytes) -> Result<(), QueueError> {
+    pub(crate) async fn write_file(&self, name: &str, body: Bytes) -> Result<(), CoreError> {
         let stored = self.store().objects().put(&self.prefix().join(name), body.into()).await;
         stored.map(drop).map_err(|error| self.failed(format!("PUT of {name} to {}", self.describe()), &error))
     }

@@ -1,13 +1,10 @@
-//! The names of subscriptions, and the keys of their objects beside the table.
-
-use std::fmt;
-use std::str::FromStr;
+//! The keys of the objects of subscriptions beside the table.
 
 use object_store::path::Path;
-use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::lake::Lake;
+pub(crate) use crate::subscription_spec::SubscriptionName;
 
 pub(crate) const DIRECTORY: &str = "subscriptions";
 pub(crate) const CURSOR: &str = "cursor.json";
@@ -26,11 +23,6 @@ pub(crate) fn member_of(object: &str) -> Option<Uuid> {
     object.strip_prefix(MEMBERS)?.strip_prefix('/')?.strip_suffix(".json")?.parse().ok()
 }
 
-/// The name of a subscription: up to 100 letters, digits, `-`, `_` and `.`.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, schemars::JsonSchema)]
-#[serde(try_from = "String")]
-pub struct SubscriptionName(String);
-
 impl SubscriptionName {
     /// The key of one of its objects.
     pub(crate) fn object_key(&self, lake: &Lake, object: &str) -> Path {
@@ -40,35 +32,5 @@ impl SubscriptionName {
     /// The key of the object of one of its members.
     pub(crate) fn member_key(&self, lake: &Lake, id: Uuid) -> Path {
         self.object_key(lake, &format!("{MEMBERS}/{id}.json"))
-    }
-}
-
-impl FromStr for SubscriptionName {
-    type Err = String;
-
-    fn from_str(name: &str) -> Result<Self, String> {
-        let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-        let is_one = (1..=100).contains(&name.len()) && name.chars().all(is_plain) && !name.starts_with('.');
-        match is_one {
-            true => Ok(Self(name.to_owned())),
-            false => {
-                Err("must be up to 100 letters, digits, `-`, `_` and `.`, and not begin with a dot"
-                    .to_owned())
-            }
-        }
-    }
-}
-
-impl TryFrom<String> for SubscriptionName {
-    type Error = String;
-
-    fn try_from(name: String) -> Result<Self, String> {
-        name.parse()
-    }
-}
-
-impl fmt::Display for SubscriptionName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
     }
 }

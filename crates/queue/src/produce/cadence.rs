@@ -48,7 +48,11 @@ impl Cadence {
     }
 
     /// How many of a producer's batches are far enough for the next one to be closed.
-    pub fn far_enough(producer: &Producer, interval: Duration, is_in_group: bool) -> watch::Receiver<u64> {
+    pub(crate) fn progress(
+        producer: &Producer,
+        interval: Duration,
+        is_in_group: bool,
+    ) -> watch::Receiver<u64> {
         // Without an interval to speak of, batches that overlap would load the store until each request is slow.
         if interval <= Self::MIN_INTERVAL && !is_in_group {
             producer.committed()

@@ -47,20 +47,15 @@ pub enum CheckpointOutcome {
     Abandoned,
 }
 
-/// Where a producer's checkpoints are made.
-#[derive(Clone, Default)]
-pub enum CheckpointBy {
-    /// On a thread of this process, whose memory use grows by what that takes.
-    #[default]
-    Thread,
-    /// By this function, which does the same as [`make_checkpoint`], in a process of its own for example. Its future may be
-    /// dropped before it is finished.
-    Other(Arc<dyn Fn(u64, CheckpointOptions) -> BoxFuture<'static, CheckpointAnswer> + Send + Sync>),
-}
+/// Does the same as [`make_checkpoint`], in another process for example. Its future may be dropped.
+#[derive(Clone)]
+pub(crate) struct CheckpointHook(
+    pub Arc<dyn Fn(u64, CheckpointOptions) -> BoxFuture<'static, CheckpointAnswer> + Send + Sync>,
+);
 
-impl fmt::Debug for CheckpointBy {
+impl fmt::Debug for CheckpointHook {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("CheckpointBy")
+        f.write_str("CheckpointHook")
     }
 }
 
@@ -104,7 +99,7 @@ impl Checkpointer {
             notify(&notices, Notice::Checkpoint(begun));
             return;
         }
-        let by = self.options.checkpoint_by.clone();
+        let by = self.options.checkpoint_hook.clone();
         let options = CheckpointOptions {
             append_to_existing: self.options.append_to_existing,
             entries: self.entries.take(),
@@ -114,8 +109,8 @@ impl Checkpointer {
         let is_busy = self.is_busy.clone();
         let task = tokio::spawn(async move {
             let (requests, made) = match by {
-                CheckpointBy::Thread => make_checkpoint(&lake, version, options).await,
-                CheckpointBy::Other(make) => make(version, options).await,
+                None => make_checkpoint(&lake, version, options).await,
+                Some(CheckpointHook(make)) => make(version, options).await,
             };
             let seconds = (monotonic_ns() - started_ns) as f64 / 1e9;
             let outcome = if made.is_ok() { CheckpointOutcome::Made } else { CheckpointOutcome::Failed };

@@ -13,7 +13,7 @@ use super::upload::{Naming, store_batch};
 use crate::data::batch::Batch;
 use crate::data::columns::OptionalColumn;
 use crate::data::parquet_file::DataFormat;
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::announcement::After;
 use crate::log::entry::{ProducerEpoch, commit_of_files};
 use crate::log::lake::Lake;
@@ -55,19 +55,6 @@ const MAX_KNOWN_FILES: usize = 60_000;
 /// Without checkpoints, versions are written in groups of this many, one group after the other.
 const STRETCH: u64 = 1000;
 
-/// Adds versions to a table, which is created if it doesn't exist. `message` returns the message of each version, or `None`
-/// to end early; versions in flight are finished then. `report` gets the number of versions added so far. Fails if the
-/// store fails, we may not write to the table, another writer does, or a checkpoint can't be made.
-pub async fn preload(
-    lake: &Lake,
-    options: PreloadOptions,
-    message: impl FnMut() -> Option<Vec<u8>>,
-    report: impl FnMut(u64),
-) -> Result<Preloaded, QueueError> {
-    preload_as(lake, options, Writers { producers: NonZeroU16::MIN, group_commit: false }, message, report)
-        .await
-}
-
 /// The producers whose table a preload imitates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Writers {
@@ -77,14 +64,14 @@ pub struct Writers {
     pub group_commit: bool,
 }
 
-/// Like [`preload`], but leaves the files and entries that these writers would.
-pub async fn preload_as(
+/// Adds the versions that these writers would; see [`crate::preload`].
+pub(crate) async fn preload(
     lake: &Lake,
     options: PreloadOptions,
     writers: Writers,
     mut message: impl FnMut() -> Option<Vec<u8>>,
     mut report: impl FnMut(u64),
-) -> Result<Preloaded, QueueError> {
+) -> Result<Preloaded, CoreError> {
     let lake = &lake.without_hedging();
     let opened = open_for_writing(lake, &options.columns, options.append_to_existing).await?;
     let epoch = |producer| ProducerEpoch { producer: i32::from(producer), epoch: random::id() };
@@ -154,7 +141,7 @@ pub async fn preload_as(
 }
 
 /// Waits for the running checkpoint, if there is one. Returns how many were made.
-async fn finished(lake: &Lake, running: Option<JoinHandle<CheckpointAnswer>>) -> Result<u64, QueueError> {
+async fn finished(lake: &Lake, running: Option<JoinHandle<CheckpointAnswer>>) -> Result<u64, CoreError> {
     let Some(running) = running else { return Ok(0) };
     let (_, made) = running.await?;
     made.map_err(|error| lake.cannot("checkpoint", error.to_string())).map(|()| 1)

@@ -16,14 +16,14 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use uuid::Uuid;
 
-use super::checkpointer::{CheckpointBy, Checkpointer};
+use super::checkpointer::{CheckpointHook, Checkpointer};
 use super::group_commit::{CommittedBy, GroupCommit, KnownTip};
 use super::notice::{Notice, notify};
 use super::upload::{Append, Naming, store_batch};
 use crate::data::batch::Batch;
 use crate::data::columns::OptionalColumn;
 use crate::data::parquet_file::DataFormat;
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::MIN_DELETED_FILE_RETENTION;
 use crate::log::announcement::After;
 use crate::log::entry::{EndOfStream, Entry, ProducerEpoch, StoredFile, commit_of_end};
@@ -35,33 +35,18 @@ use crate::table::identity::{has_table, mark_remains};
 use crate::table::open::{Opened, open_for_writing};
 use s3mq_clock::{Anchor, boottime_ns};
 
-/// How a producer works.
+/// The fields that were released are described at [`crate::ProducerOptions`].
 #[derive(Clone, Debug)]
-pub struct ProducerOptions {
-    /// The producer's id; its rows carry it.
+pub(crate) struct ProducerOptions {
     pub producer_id: i32,
-    /// How data files are written.
     pub data_format: DataFormat,
-    /// The optional columns that its messages have.
     pub columns: Vec<OptionalColumn>,
-    /// How many batches may be encoding, uploading or waiting for their commit. [`Producer::append`] waits if there are
-    /// more.
     pub max_inflight_batches: usize,
-    /// The clock of the stamps.
     pub anchor: Anchor,
-    /// The least number of versions from one checkpoint to the next; in an old table it is a twentieth of its versions.
-    /// With 0, none are made. The producer that commits such a version makes the checkpoint.
     pub checkpoint_interval: u64,
-    /// Where checkpoints are made.
-    pub checkpoint_by: CheckpointBy,
-    /// Turns group commit on: the producers of the table that use it share commits, and one of them commits the data files
-    /// of all. The value is their commit interval, in which each of them has data files to commit about once: best at
-    /// its multiples of Unix time. Data files that a producer has stored may be committed by another one after it failed or
-    /// was killed.
+    pub checkpoint_hook: Option<CheckpointHook>,
     pub group_commit: Option<Duration>,
-    /// Whether to write to a table that s3mq didn't create, and to create a table where there are files of others.
     pub append_to_existing: bool,
-    /// Where each commit and each checkpoint is reported.
     pub notices: Option<mpsc::UnboundedSender<Notice>>,
 }
 
@@ -74,7 +59,7 @@ impl Default for ProducerOptions {
             max_inflight_batches: 4,
             anchor: Anchor::now(),
             checkpoint_interval: 1000,
-            checkpoint_by: CheckpointBy::default(),
+            checkpoint_hook: None,
             group_commit: None,
             append_to_existing: false,
             notices: None,
@@ -103,11 +88,9 @@ pub struct Appended {
     pub last_version: Option<u64>,
 }
 
-/// Appends messages to a queue, as one epoch. Call [`Producer::finish`] at the end. If the producer is dropped instead, it
-/// commits the rest and the end of the stream in the background: errors go unnoticed, and the end of the runtime cuts it
-/// off.
+/// Appends messages to a queue, as one epoch.
 #[derive(Debug)]
-pub struct Producer {
+pub(crate) struct Producer {
     by: ProducerEpoch,
     columns: Vec<OptionalColumn>,
     anchor: Anchor,
@@ -118,13 +101,12 @@ pub struct Producer {
     committed: watch::Receiver<u64>,
     has_collided: Arc<AtomicBool>,
     /// The error is the text of the failure that a call has returned.
-    pipeline: Result<JoinHandle<Result<Appended, QueueError>>, String>,
+    pipeline: Result<JoinHandle<Result<Appended, CoreError>>, String>,
 }
 
 impl Producer {
-    /// Opens the table for appending, and creates it if it doesn't exist. Fails if the store fails or we may not write to
-    /// the table.
-    pub async fn open(lake: &Lake, options: ProducerOptions) -> Result<Self, QueueError> {
+    /// Opens the table for appending, and creates it if it doesn't exist.
+    pub(crate) async fn open(lake: &Lake, options: ProducerOptions) -> Result<Self, CoreError> {
         let lake = &lake.bound();
         let opened = open_for_writing(lake, &options.columns, options.append_to_existing).await?;
         Ok(Self::start(lake, options, opened))
@@ -176,31 +158,27 @@ impl Producer {
     }
 
     /// The producer's id and its epoch.
-    pub fn epoch(&self) -> ProducerEpoch {
+    pub(crate) fn epoch(&self) -> ProducerEpoch {
         self.by
     }
 
     /// How long it took to open the table, without creating it.
-    pub fn cold_open(&self) -> Duration {
+    pub(crate) fn cold_open(&self) -> Duration {
         self.cold_open
     }
 
-    /// How many of its batches are committed or being committed; with group commit, how many are stored. Append a batch
-    /// once all earlier ones are counted here. Otherwise it only waits for them, while messages that it could have included
-    /// wait for the next batch.
-    pub fn committing(&self) -> watch::Receiver<u64> {
+    /// How many of its batches are committed or being committed; with group commit, how many are stored.
+    pub(crate) fn committing(&self) -> watch::Receiver<u64> {
         self.committing.clone()
     }
 
     /// How many of its batches are committed.
-    pub fn committed(&self) -> watch::Receiver<u64> {
+    pub(crate) fn committed(&self) -> watch::Receiver<u64> {
         self.committed.clone()
     }
 
-    /// Hands a batch over, which becomes one data file. Returns once the pipeline has taken it, before it is committed. If
-    /// an earlier batch failed, returns the error that ended the pipeline. Cancel safe: a call that is dropped appends
-    /// nothing.
-    pub async fn append(&mut self, mut batch: Batch) -> Result<(), QueueError> {
+    /// Hands a batch over, which becomes one data file. Cancel safe.
+    pub(crate) async fn append(&mut self, mut batch: Batch) -> Result<(), CoreError> {
         if batch.is_empty() {
             return Ok(());
         }
@@ -214,7 +192,7 @@ impl Producer {
         }
         let error = match self.pipeline.as_mut().map_err(|failure| failed_before(failure))?.await {
             Ok(Err(error)) => error,
-            Ok(Ok(_)) => QueueError::TaskEnded("it finished early".to_owned()),
+            Ok(Ok(_)) => CoreError::TaskEnded("it finished early".to_owned()),
             Err(error) => error.into(),
         };
         self.pipeline = Err(error.to_string());
@@ -222,16 +200,15 @@ impl Producer {
     }
 
     /// Commits what was appended and the end of the stream, checks that the log still has these commits, and returns the
-    /// totals. Fails with the error that ended the pipeline, or with [`QueueError::Vanished`] if the log was deleted
-    /// meanwhile.
-    pub async fn finish(self) -> Result<Appended, QueueError> {
+    /// totals.
+    pub(crate) async fn finish(self) -> Result<Appended, CoreError> {
         drop(self.batches);
         self.pipeline.map_err(|failure| failed_before(&failure))?.await?
     }
 }
 
-fn failed_before(failure: &str) -> QueueError {
-    QueueError::TaskEnded(format!("{failure}; open a new producer"))
+fn failed_before(failure: &str) -> CoreError {
+    CoreError::TaskEnded(format!("{failure}; open a new producer"))
 }
 
 struct Pipeline {
@@ -260,7 +237,7 @@ struct FirstCommit {
 }
 
 /// A commit in flight, or a read of what others have committed. Returns the [`Commits`] that it has used.
-type Commit = BoxFuture<'static, (Commits, Result<Option<CommittedBy>, QueueError>)>;
+type Commit = BoxFuture<'static, (Commits, Result<Option<CommittedBy>, CoreError>)>;
 
 /// Commits the files of a producer.
 struct Commits {
@@ -271,7 +248,7 @@ struct Commits {
 
 impl Commits {
     /// Commits stored files. With group commit, another producer may do it.
-    async fn commit(&mut self, files: Vec<StoredFile>, anchor: &Anchor) -> Result<CommittedBy, QueueError> {
+    async fn commit(&mut self, files: Vec<StoredFile>, anchor: &Anchor) -> Result<CommittedBy, CoreError> {
         if let Some(group) = &mut self.group {
             return group.commit(&mut self.committer, files).await;
         }
@@ -279,7 +256,7 @@ impl Commits {
         Ok(CommittedBy::Us(self.committer.commit_proposal(&mut append).await?, append.commit_id))
     }
 
-    async fn commit_entry(&mut self, entry: Vec<u8>, commit_id: Uuid) -> Result<CommittedBy, QueueError> {
+    async fn commit_entry(&mut self, entry: Vec<u8>, commit_id: Uuid) -> Result<CommittedBy, CoreError> {
         let committed = self.committer.commit(Bytes::from(entry), commit_id).await?;
         Ok(CommittedBy::Us(committed, commit_id))
     }
@@ -290,7 +267,7 @@ impl Pipeline {
         mut self,
         commits: Commits,
         mut incoming: mpsc::Receiver<(u64, Batch)>,
-    ) -> Result<Appended, QueueError> {
+    ) -> Result<Appended, CoreError> {
         let max_inflight = self.options.max_inflight_batches.max(1);
         let mut idle = Some(commits);
         let mut commit: Option<Commit> = None;
@@ -368,14 +345,14 @@ impl Pipeline {
 
     /// Checks that the first commit is still there. If the log was deleted meanwhile, the store has accepted the later
     /// commits all the same.
-    async fn look_back(&self) -> Result<(), QueueError> {
+    async fn look_back(&self) -> Result<(), CoreError> {
         match self.vanished().await {
             Ok(None) => Ok(()),
             Ok(Some(gone)) => {
                 if !has_table(&self.lake).await? {
                     mark_remains(&self.lake).await;
                 }
-                Err(QueueError::Vanished { place: self.lake.describe(), gone })
+                Err(CoreError::Vanished { place: self.lake.describe(), gone })
             }
             Err(error) => {
                 // All commits were acknowledged, so a failed check is no error.
@@ -386,7 +363,7 @@ impl Pipeline {
     }
 
     /// The first range of committed versions that are gone; `None` if none is.
-    async fn vanished(&self) -> Result<Option<RangeInclusive<u64>>, QueueError> {
+    async fn vanished(&self) -> Result<Option<RangeInclusive<u64>>, CoreError> {
         let (Some(FirstCommit { version: first, commit_id, path, stored_ns }), Some(last)) =
             (&self.first, self.appended.last_version)
         else {
@@ -395,7 +372,7 @@ impl Pipeline {
         let (first, commit_id) = (*first, *commit_id);
         if let Some(entry) = self.lake.read_entry(first).await? {
             let entry =
-                Entry::parse(&entry).map_err(|detail| QueueError::BadEntry { version: first, detail })?;
+                Entry::parse(&entry).map_err(|detail| CoreError::BadEntry { version: first, detail })?;
             let is_replaced = entry.commit_id != Some(commit_id) && !is_cleaned(&self.lake, first).await?;
             return Ok(is_replaced.then_some(first..=first));
         }
@@ -455,10 +432,10 @@ impl Pipeline {
 }
 
 /// Checks that a batch fits in one data file, and that the table has the optional columns of its messages.
-pub(crate) fn check_batch(batch: &Batch, columns: &[OptionalColumn]) -> Result<(), QueueError> {
+pub(crate) fn check_batch(batch: &Batch, columns: &[OptionalColumn]) -> Result<(), CoreError> {
     if batch.bytes() > Batch::MAX_BYTES {
         let (bytes, limit) = (batch.bytes(), Batch::MAX_BYTES);
-        return Err(QueueError::Batch(format!("of {bytes} bytes is more than fits one data file ({limit})")));
+        return Err(CoreError::Batch(format!("of {bytes} bytes is more than fits one data file ({limit})")));
     }
     // No reader of the table would see a column that only the file has.
     let written =
@@ -467,7 +444,7 @@ pub(crate) fn check_batch(batch: &Batch, columns: &[OptionalColumn]) -> Result<(
         None => Ok(()),
         Some((column, _)) => {
             let (name, ..) = column.described();
-            Err(QueueError::Batch(format!("has the column `{name}`, which this producer was opened without")))
+            Err(CoreError::Batch(format!("has the column `{name}`, which this producer was opened without")))
         }
     }
 }

@@ -9,7 +9,7 @@ use super::checkpointer::Checkpointer;
 use super::producer::{ProducerOptions, check_batch};
 use super::upload::{Append, Naming, store_batch};
 use crate::data::batch::Batch;
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::entry::{EndOfStream, Entry, ProducerEpoch, Txn, commit_of_end};
 use crate::log::lake::Lake;
 use crate::random;
@@ -33,11 +33,8 @@ pub struct Transaction<'a> {
 const NEWEST_ENTRIES: u64 = 8;
 
 /// Appends batches one after the other, each with transaction identifiers.
-///
-/// Of two programs that use the same `app_id`, the second to commit gets [`QueueError::TxnConflict`] and adds nothing to the
-/// table. So a program that was frozen while another took its work over does no harm.
 #[derive(Debug)]
-pub struct TransactionalProducer {
+pub(crate) struct TransactionalProducer {
     lake: Lake,
     options: ProducerOptions,
     checkpoints: Checkpointer,
@@ -58,12 +55,8 @@ struct Table {
 }
 
 impl TransactionalProducer {
-    /// Opens the table for appending, and creates it if there is none. Each append is one commit: `max_inflight_batches`,
-    /// `group_commit` and [`Notice::Committed`](crate::Notice::Committed) don't apply.
-    ///
-    /// # Errors
-    /// When the store fails, or we may not write to the table.
-    pub async fn open(lake: &Lake, options: ProducerOptions) -> Result<Self, QueueError> {
+    /// Opens the table for appending, and creates it if there is none.
+    pub(crate) async fn open(lake: &Lake, options: ProducerOptions) -> Result<Self, CoreError> {
         let recent = RecentEntries::new(options.checkpoint_interval);
         let checkpoints = Checkpointer::new(lake.clone(), &options, recent.clone());
         let mut producer = Self { lake: lake.bound(), options, checkpoints, recent, table: None };
@@ -71,7 +64,7 @@ impl TransactionalProducer {
         Ok(producer)
     }
 
-    async fn open_table(&self) -> Result<Table, QueueError> {
+    async fn open_table(&self) -> Result<Table, CoreError> {
         let opened =
             open_for_writing(&self.lake, &self.options.columns, self.options.append_to_existing).await?;
         let committer = Committer::after(self.lake.clone(), opened.version, opened.asked);
@@ -85,22 +78,18 @@ impl TransactionalProducer {
     }
 
     /// Takes the table, which is opened again after an error. The caller puts it back.
-    async fn take_table(&mut self) -> Result<Table, QueueError> {
+    async fn take_table(&mut self) -> Result<Table, CoreError> {
         match self.table.take() {
             Some(table) => Ok(table),
             None => self.open_table().await,
         }
     }
 
-    /// The current versions of these transaction identifiers; `None` for one that was never set. Reads the log, unless they
-    /// are known.
-    ///
-    /// # Errors
-    /// When the store fails.
-    pub async fn last_txns<const N: usize>(
+    /// The current versions of these transaction identifiers; `None` for one that was never set.
+    pub(crate) async fn last_txns<const N: usize>(
         &mut self,
         app_ids: [&str; N],
-    ) -> Result<[Option<i64>; N], QueueError> {
+    ) -> Result<[Option<i64>; N], CoreError> {
         let mut table = self.take_table().await?;
         table.look_up(&self.lake, &app_ids).await?;
         let last = app_ids.map(|app_id| table.last[app_id]);
@@ -108,21 +97,15 @@ impl TransactionalProducer {
         Ok(last)
     }
 
-    /// Commits a batch as one data file, together with these transaction identifiers. Returns the version, which is durable
-    /// by then. With an empty batch, it only sets the identifiers.
-    ///
-    /// # Errors
-    /// [`QueueError::TxnConflict`] if an identifier isn't at the expected version, or another program sets it meanwhile; nothing
-    /// is committed then. After any other error, the batch may be committed or not: [`TransactionalProducer::last_txns`] says
-    /// which.
-    pub async fn append(
+    /// Commits a batch as one data file, together with these transaction identifiers.
+    pub(crate) async fn append(
         &mut self,
         mut batch: Batch,
         transactions: &[Transaction<'_>],
-    ) -> Result<u64, QueueError> {
+    ) -> Result<u64, CoreError> {
         check_batch(&batch, &self.options.columns)?;
         if batch.is_empty() && transactions.is_empty() {
-            return Err(QueueError::Batch(
+            return Err(CoreError::Batch(
                 "is empty, and there is no transaction identifier to set".to_owned(),
             ));
         }
@@ -159,10 +142,7 @@ impl TransactionalProducer {
     }
 
     /// Commits the end of the stream, for consumers that wait for it.
-    ///
-    /// # Errors
-    /// When the store fails.
-    pub async fn finish(mut self) -> Result<(), QueueError> {
+    pub(crate) async fn finish(mut self) -> Result<(), CoreError> {
         let (mut table, commit_id) = (self.take_table().await?, random::id());
         let end = EndOfStream { by: table.by, count: table.appended, committed_us: None, version: 0 };
         let entry = commit_of_end(commit_id, end, self.options.anchor.now_us());
@@ -174,7 +154,7 @@ impl TransactionalProducer {
 
 impl Table {
     /// Makes sure that `last` has the versions of these.
-    async fn look_up(&mut self, lake: &Lake, app_ids: &[&str]) -> Result<(), QueueError> {
+    async fn look_up(&mut self, lake: &Lake, app_ids: &[&str]) -> Result<(), CoreError> {
         let unknown = |last: &HashMap<_, _>| -> Vec<String> {
             let unknown = app_ids.iter().filter(|app_id| !last.contains_key(**app_id));
             unknown.map(|app_id| (*app_id).to_owned()).collect()
@@ -185,7 +165,7 @@ impl Table {
             && version > self.version.saturating_sub(NEWEST_ENTRIES)
             && let Some(entry) = lake.read_entry(version).await?
         {
-            let entry = Entry::parse(&entry).map_err(|detail| QueueError::BadEntry { version, detail })?;
+            let entry = Entry::parse(&entry).map_err(|detail| CoreError::BadEntry { version, detail })?;
             for txn in entry.transactions {
                 self.last.entry(txn.app_id.clone()).or_insert(txn.value());
             }

@@ -10,7 +10,7 @@ use crate::blocking::off_the_runtime;
 use crate::data::batch::Batch;
 use crate::data::parquet_file::{DataFormat, encode};
 use crate::data::stamps::ProducerStamps;
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::announcement::{After, Announcement};
 use crate::log::data_files::{name, predictable_name};
 use crate::log::entry::{Origin, ProducerEpoch, StoredFile, commit_of_files};
@@ -40,7 +40,7 @@ pub(crate) async fn store_batch(
     first_seq: u64,
     mut batch: Batch,
     naming: Naming,
-) -> Result<StoredFile, QueueError> {
+) -> Result<StoredFile, CoreError> {
     let (rows, bytes) = (batch.len() as u64, batch.bytes());
     // The producer that commits an announced file doesn't know the hand-over times, so they are stored in the file.
     let handed_over = match naming {
@@ -54,8 +54,7 @@ pub(crate) async fn store_batch(
         (body, thread_cpu_us() - begun_us)
     };
     let (body, encoding_us) = off_the_runtime(bytes, encode).await?;
-    let body =
-        body.map_err(|error| QueueError::Batch(format!("could not be encoded as Parquet: {error}")))?;
+    let body = body.map_err(|error| CoreError::Batch(format!("could not be encoded as Parquet: {error}")))?;
     let encoded_us = anchor.now_us();
     // Waiting for room, for a thread or for the processor doesn't count as encoding.
     let queued_us = (encoded_us - encoding_us).max(sealed_us.min(encoded_us));
@@ -87,7 +86,7 @@ pub(crate) struct Append {
 }
 
 impl Proposal for Append {
-    type Error = QueueError;
+    type Error = CoreError;
 
     fn commit_id(&self) -> Uuid {
         self.commit_id

@@ -20,7 +20,11 @@ pub struct ConsumerBuilder {
 
 impl ConsumerBuilder {
     pub(super) fn new(queue: Queue) -> Self {
-        Self { queue, start: StartAt::default(), options: ConsumerOptions::default() }
+        Self {
+            queue,
+            start: StartAt::default(),
+            options: ConsumerOptions { with_keys: true, ..ConsumerOptions::default() },
+        }
     }
 
     /// Where to begin; with the oldest message by default. A time before that one is logged as a warning.
@@ -64,9 +68,9 @@ impl ConsumerBuilder {
 
     /// Opens the consumer. If there is no table yet, it waits for one.
     pub async fn open(self) -> Result<QueueConsumer, Error> {
-        let (options, lake) = (self.checked()?, self.queue.lake.with_keys().bound());
+        let (options, lake) = (self.checked()?, self.queue.lake.bound());
         let options = ConsumerOptions { start: resolve(self.start, &lake).await?, ..options };
-        let consumer = Consumer::open(&lake, options).await.map_err(Error::of_queue)?;
+        let consumer = Consumer::open(&lake, options).await?;
         Ok(QueueConsumer { consumer, rest: None, failure: None })
     }
 }
@@ -109,7 +113,7 @@ impl QueueConsumer {
                 Ok(Received::Batch(batch)) => self.rest = Some((Arc::new(batch), 0)),
                 Ok(Received::Lost(file)) => return Err(Error::new(ErrorKind::Lost, file.to_string())),
                 Ok(Received::End(_)) => {}
-                Err(error) => self.failure = Some(Error::of_queue(error)),
+                Err(error) => self.failure = Some(error.into()),
             }
         }
     }

@@ -17,7 +17,8 @@ use std::time::Duration;
 use tokio::sync::OnceCell;
 
 pub use self::consumer::{ConsumerBuilder, QueueConsumer};
-pub use self::error::{Error, ErrorKind};
+pub use self::error::Error;
+pub(crate) use self::error::Source;
 pub use self::message::{Message, MessageBatch};
 pub use self::options::QueueBuilder;
 pub use self::producer::{Confirmation, QueueProducer};
@@ -27,14 +28,11 @@ pub use self::subscription::{QueueSubscription, Statistics, SubscriptionBuilder,
 use crate::consume::consumer::Start;
 use crate::consume::position::Position;
 use crate::consume::start_at::StartAt;
-use crate::error::QueueError;
-use crate::log::entries::latest_version;
+use crate::error::{CoreError, ErrorKind};
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
-use crate::storage::{Needs, Requests, preflight_for};
-use crate::subscription::{
-    SubscriptionError, delete_subscription, list_subscriptions, seek_subscription, subscription_stats,
-};
+use crate::storage::{Needs, Requests, StoreError, check_store};
+use crate::subscription::{delete_subscription, list_subscriptions, seek_subscription, subscription_stats};
 
 /// A queue: the place of one table. Cheap to clone; clones share their connections. It needs a tokio runtime.
 #[derive(Clone, Debug)]
@@ -66,8 +64,7 @@ impl Queue {
     }
 
     /// For the `s3mq` command, which connects and runs the preflight by itself.
-    #[doc(hidden)]
-    pub fn of_checked(lake: Lake) -> Self {
+    pub(crate) fn from_checked(lake: Lake) -> Self {
         let preflights = Preflights { of_producer: ().into(), ..Preflights::default() };
         Self { lake, preflights: Arc::new(preflights) }
     }
@@ -96,23 +93,19 @@ impl Queue {
     /// The queue of the messages that exceeded [`SubscriptionBuilder::max_redeliveries`], at `PATH-dead-letter`.
     pub fn dead_letters(&self) -> Result<Self, Error> {
         let prefix = format!("{}-dead-letter", self.lake.prefix()).parse().map_err(Error::invalid)?;
-        let lake = Lake::new(self.lake.store(), prefix).map_err(Error::of_queue)?;
+        let lake = Lake::new(self.lake.store(), prefix)?;
         Ok(Self { lake, preflights: self.preflights.clone() })
     }
 
     /// The names of its subscriptions.
     pub async fn subscriptions(&self) -> Result<Vec<String>, Error> {
-        match list_subscriptions(&self.lake).await {
-            Ok(names) => Ok(names.iter().map(ToString::to_string).collect()),
-            Err(error) => Err(self.explain(error, StartAt::Earliest).await),
-        }
+        Ok(list_subscriptions(&self.lake).await?.iter().map(ToString::to_string).collect())
     }
 
     /// The state of a subscription, as its consumers last saved it. Each call reads everything anew; for repeated calls
     /// there are [`QueueSubscription::statistics`] and [`SubscriptionMonitor`](crate::SubscriptionMonitor).
     pub async fn statistics(&self, subscription: &str) -> Result<Statistics, Error> {
-        let stats = subscription_stats(&self.lake, &name_of(subscription)?).await;
-        stats.map(Statistics::of).map_err(|error| Error::of_subscription(error, &self.lake))
+        Ok(Statistics::of(subscription_stats(&self.lake, &name_of(subscription)?).await?))
     }
 
     /// Moves a subscription that has no consumer. All messages before the returned position count as acknowledged, and none
@@ -120,17 +113,12 @@ impl Queue {
     pub async fn seek(&self, subscription: &str, to: StartAt) -> Result<Position, Error> {
         let (name, lake) = (name_of(subscription)?, self.lake.bound());
         let start = resolve(to, &lake).await?;
-        match seek_subscription(&lake, &name, start).await {
-            Ok(position) => Ok(position),
-            Err(error) => Err(self.explain(error, to).await),
-        }
+        Ok(seek_subscription(&lake, &name, start).await?)
     }
 
     /// Deletes a subscription that has no consumer.
     pub async fn delete_subscription(&self, subscription: &str) -> Result<(), Error> {
-        delete_subscription(&self.lake, &name_of(subscription)?)
-            .await
-            .map_err(|error| Error::of_subscription(error, &self.lake))
+        Ok(delete_subscription(&self.lake, &name_of(subscription)?).await?)
     }
 
     /// The requests that were sent to the store so far, with retries, by this queue and all that it opened. Those of
@@ -139,34 +127,15 @@ impl Queue {
         self.lake.store().requests()
     }
 
-    /// Converts the error of a call that was given `start`. The low level has one released variant for a broken table, a
-    /// missing one and a version outside the log, so the log is asked which it is.
-    async fn explain(&self, error: SubscriptionError, start: StartAt) -> Error {
-        let kind = async {
-            let oldest = self.lake.oldest_version().await.ok()?;
-            let StartAt::Version(version) = start else {
-                return oldest.is_none().then_some(ErrorKind::NotFound);
-            };
-            let Some(oldest) = oldest else { return Some(ErrorKind::Invalid) };
-            let next = latest_version(&self.lake, oldest).await.ok()? + 1;
-            (!(oldest..=next).contains(&version)).then_some(ErrorKind::Invalid)
-        };
-        if matches!(error, SubscriptionError::Queue(QueueError::Table { .. }))
-            && let Some(kind) = Box::pin(kind).await
-        {
-            return Error::caused_by(kind, error);
-        }
-        Error::of_subscription(error, &self.lake)
-    }
-
     /// Runs the preflight before the first write: on a store that ignores conditions, writers overwrite each other.
     async fn check_store(&self, needs: Needs) -> Result<(), Error> {
         let (store, prefix) = (self.lake.store(), self.lake.prefix());
-        let check = || async { preflight_for(needs, store, prefix, |_| {}).await.map(drop) };
+        let check = || async { check_store(needs, store, prefix, Box::new(|_| {})).await.map(drop) };
         let Preflights { of_producer, of_subscription } = &*self.preflights;
         let passed =
             if needs == Needs::Read && !of_producer.initialized() { of_subscription } else { of_producer };
-        passed.get_or_try_init(check).await.copied().map_err(Error::of_storage)
+        let failed = |error: StoreError| Error::from_store(CoreError::from(error.clone()).kind(), error);
+        passed.get_or_try_init(check).await.copied().map_err(failed)
     }
 }
 
@@ -177,7 +146,7 @@ fn name_of(subscription: &str) -> Result<SubscriptionName, Error> {
 
 /// Finds the version of a time, and warns if the log doesn't reach back to it.
 async fn resolve(start: StartAt, lake: &Lake) -> Result<Start, Error> {
-    let resolved = start.resolve(lake).await.map_err(Error::of_queue)?;
+    let resolved = start.locate(lake).await?;
     if let Some(before_oldest) = resolved.before_oldest {
         tracing::warn!("{before_oldest}");
     }

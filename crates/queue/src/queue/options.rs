@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use super::{Error, ErrorKind, Queue, check_duration};
 use crate::log::lake::Lake;
+use crate::storage::remedy::Wording;
 use crate::storage::{
-    Addressing, Backend, Config, Diagnosis, LakePath, Overrides, StorageError, Store, Trust, UploadSettings,
+    Addressing, Backend, Cause, Config, LakePath, Overrides, Settings, Store, Trust, UploadSettings,
     Variables,
 };
 
@@ -45,12 +46,20 @@ pub struct QueueBuilder {
     overrides: Overrides,
     hedging: bool,
     notifications: bool,
+    wording: Wording,
 }
 
 impl QueueBuilder {
     pub(super) fn new(url: &str) -> Self {
         let (options, overrides) = Default::default();
-        Self { url: url.to_owned(), options, overrides, hedging: true, notifications: true }
+        Self {
+            url: url.to_owned(),
+            options,
+            overrides,
+            hedging: true,
+            notifications: true,
+            wording: |_| None,
+        }
     }
 
     /// Sets an option by its name in deltalake's `storage_options`, in any letter case, with or without `aws_`. Opening
@@ -110,6 +119,12 @@ impl QueueBuilder {
         Self { notifications, ..self }
     }
 
+    /// For the Python package, whose errors name its own options.
+    #[doc(hidden)]
+    pub fn wording(self, wording: Wording) -> Self {
+        Self { wording, ..self }
+    }
+
     /// Connects; see [`Queue::open`].
     pub async fn open(self) -> Result<Queue, Error> {
         let path: LakePath =
@@ -121,16 +136,17 @@ impl QueueBuilder {
             )));
         }
         let (config, variables) = self.resolve(path.bucket)?;
-        let store = Store::connect_with(config, Arc::new(variables), None).await;
+        let store =
+            Store::connect_with(Settings { config, wording: self.wording }, Arc::new(variables), None).await;
         // The settings are valid, so what fails is the search for credentials.
-        let store = store.map_err(|error| Error::caused_by(ErrorKind::Credentials, error))?;
+        let store = store.map_err(|error| Error::from_store(ErrorKind::Credentials, error))?;
         match store.admin().diagnose(&path.prefix).await {
             // The store is there. Temporary errors are waited out by whatever is opened next.
-            Ok(()) | Err(Diagnosis { error: StorageError::Failing(_), .. }) => {}
-            Err(diagnosis) => return Err(Error::of_diagnosis(diagnosis)),
+            Err(error) if error.cause != Cause::Failing => return Err(Error::from_probe(error)),
+            _ => {}
         }
-        let lake = Lake::new(&store.with_hedging(self.hedging), path.prefix).map_err(Error::of_queue)?;
-        let lake = if self.notifications { lake } else { lake.without_notifications() };
+        let store = if self.notifications { store } else { store.without_notifications() };
+        let lake = Lake::new(&store.with_hedging(self.hedging), path.prefix)?;
         Ok(Queue { lake, preflights: Arc::default() })
     }
 
@@ -206,8 +222,8 @@ impl QueueBuilder {
         let is_minio =
             ["MINIO_S3_ENDPOINT", "MINIO_S3_ACCESS_KEY"].map(|name| Variables::default().get(name));
         let backend = if is_minio != [None, None] && !has("profile") { Backend::Minio } else { Backend::S3 };
-        let config =
-            Config::resolve(backend, &overrides, |name| variables.get(name)).map_err(Error::of_config)?;
+        let config = Config::resolve(backend, &overrides, |name| variables.get(name))
+            .map_err(|error| Error::from_config(error.with_wording(self.wording)))?;
         if !allows_http && config.endpoint.as_ref().is_some_and(|url| url.scheme() == "http") {
             return Err(Error::invalid(
                 "the endpoint has no TLS, and allow_http is false; use https://".into(),

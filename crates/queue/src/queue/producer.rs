@@ -15,7 +15,8 @@ use tokio::task::{JoinSet, coop, yield_now};
 
 use super::{Error, ErrorKind};
 use crate::data::batch::Batch;
-use crate::error::QueueError;
+use crate::error::CoreError;
+use crate::log::lake::Lake;
 use crate::produce::cadence::Cadence;
 use crate::produce::producer::Producer;
 
@@ -53,7 +54,7 @@ pub(super) struct Rules {
     pub max_batch_bytes: usize,
     pub has_keys: bool,
     pub anchor: Anchor,
-    pub place: String,
+    pub lake: Lake,
 }
 
 #[derive(Debug)]
@@ -135,7 +136,7 @@ impl QueueProducer {
         tokio::spawn(async move {
             let outcome = running.0.append_all(producer).await;
             drop((background, running));
-            ended.send_replace(Some(outcome.map_err(Error::of_queue)));
+            ended.send_replace(Some(outcome.map_err(Error::from)));
         });
         Self(shared)
     }
@@ -165,7 +166,7 @@ impl QueueProducer {
             has_keys |= key.is_some();
         }
         if has_keys && !shared.rules.has_keys {
-            return Err(Error::no_keys(shared.rules.place.clone()));
+            return Err(Error::no_keys(&shared.rules.lake));
         }
         if bytes + key_bytes > Self::MAX_SEND_BYTES {
             let (bytes, limit) = (bytes + key_bytes, Self::MAX_SEND_BYTES);
@@ -316,8 +317,8 @@ impl State {
 
 impl Shared {
     /// Appends batches until the producer is closed or fails.
-    async fn append_all(&self, mut producer: Producer) -> Result<(), QueueError> {
-        let far_enough = Cadence::far_enough(&producer, self.rules.interval, self.rules.is_in_group);
+    async fn append_all(&self, mut producer: Producer) -> Result<(), CoreError> {
+        let far_enough = Cadence::progress(&producer, self.rules.interval, self.rules.is_in_group);
         let (mut timer, mut committed) = (Timer::new(), self.committed.clone());
         let mut has_failed = pin!(async move { while committed.changed().await.is_ok() {} });
         loop {

@@ -8,10 +8,9 @@ use super::producer::{QueueProducer, Rules};
 use super::{Error, ErrorKind, Queue, check_duration};
 use crate::data::columns::OptionalColumn;
 use crate::data::parquet_file::{DataCompression, DataEncoding};
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::lake::Lake;
 use crate::produce::cadence::Cadence;
-use crate::produce::checkpointer::CheckpointBy;
 use crate::produce::producer::{Producer, ProducerOptions};
 use crate::retention::{RetentionOptions, maintain};
 use crate::storage::Needs;
@@ -24,7 +23,7 @@ use crate::table::ownership::check_writable;
 #[must_use]
 pub struct ProducerBuilder {
     queue: Queue,
-    options: ProducerOptions,
+    pub(crate) options: ProducerOptions,
     commit_interval: Duration,
     group_commit: bool,
     max_batch_bytes: usize,
@@ -101,13 +100,6 @@ impl ProducerBuilder {
         self
     }
 
-    /// For the `s3mq` command, which makes checkpoints in processes of their own.
-    #[doc(hidden)]
-    pub fn checkpoint_by(mut self, by: CheckpointBy) -> Self {
-        self.options.checkpoint_by = by;
-        self
-    }
-
     /// The value of the column `producer` in its rows; -1 by default.
     pub fn id(mut self, id: i32) -> Self {
         self.options.producer_id = id;
@@ -127,12 +119,11 @@ impl ProducerBuilder {
         let (lake, interval) = (self.queue.lake.bound(), self.commit_interval.max(Cadence::MIN_INTERVAL));
         let columns = |has_keys: bool| Vec::from_iter(has_keys.then_some(OptionalColumn::Key));
         let wanted = columns(self.keys != Some(false));
-        let opened = Box::pin(open_or_create(&lake, &wanted, self.options.append_to_existing));
-        let opened = opened.await.map_err(Error::of_queue)?;
+        let opened = open_or_create(&lake, &wanted, self.options.append_to_existing).await?;
         let has_keys =
             self.keys != Some(false) && OptionalColumn::of(&opened.metadata).contains(&OptionalColumn::Key);
         if self.keys == Some(true) && !has_keys {
-            return Err(Error::no_keys(lake.describe()));
+            return Err(Error::no_keys(&lake));
         }
         if self.retention.is_some() {
             check_expirable(&lake, &opened).await?;
@@ -158,7 +149,7 @@ impl ProducerBuilder {
             max_batch_bytes: self.max_batch_bytes,
             has_keys,
             anchor: self.options.anchor,
-            place: lake.describe(),
+            lake,
         };
         Ok(QueueProducer::start(producer, rules, background))
     }
@@ -180,9 +171,9 @@ impl ProducerBuilder {
 
 /// Refuses a table on which every round of retention would fail.
 async fn check_expirable(lake: &Lake, opened: &Opened) -> Result<(), Error> {
-    let problem = match Box::pin(check_writable(lake, &opened.protocol, &opened.metadata, false)).await {
-        Err(QueueError::ForeignTable(_)) => "it was not created by s3mq; leave retention out",
-        Err(error) => return Err(Error::of_queue(error)),
+    let problem = match check_writable(lake, &opened.protocol, &opened.metadata, false).await {
+        Err(CoreError::ForeignTable(_)) => "it was not created by s3mq; leave retention out",
+        Err(error) => return Err(error.into()),
         Ok(()) if is_append_only(&opened.protocol, &opened.metadata) => {
             "it is append-only; leave retention out, or maintain it once with clear_append_only"
         }
@@ -210,7 +201,7 @@ async fn retain(lake: Lake, options: RetentionOptions) {
     // The first round comes early: a producer may never live for a whole pause.
     tokio::time::sleep(MIN_PAUSE).await;
     loop {
-        if let Err(error) = Box::pin(maintain(&lake, &options)).await {
+        if let Err(error) = maintain(&lake, &options).await {
             tracing::warn!("a round of retention failed: {error}");
         }
         tokio::time::sleep(RetentionOptions::pause_for(options.retention)).await;

@@ -9,11 +9,11 @@ use super::{
 use crate::consume::consumer::ConsumerOptions;
 use crate::consume::position::Position;
 use crate::consume::start_at::StartAt;
-use crate::log::lake::Lake;
+use crate::error::CoreError;
 use crate::storage::Needs;
 use crate::subscription::{
-    CloseReason, Delivery, Subscription, SubscriptionError, SubscriptionHandle, SubscriptionMonitor,
-    SubscriptionOptions, SubscriptionStats, SubscriptionType,
+    CloseReason, Delivery, Subscription, SubscriptionHandle, SubscriptionMonitor, SubscriptionOptions,
+    SubscriptionStats, SubscriptionType,
 };
 
 /// How many messages are dispatched at a time for a caller that takes them one by one.
@@ -112,25 +112,21 @@ impl SubscriptionBuilder {
         check_duration("nack_delay", nack_delay, Duration::ZERO)?;
         // A subscriber's policy may allow no PUTs but those of its own objects.
         self.reading.queue.check_store(Needs::Read).await?;
-        let lake = self.reading.queue.lake.with_keys().bound();
+        let lake = self.reading.queue.lake.bound();
         let consumer = ConsumerOptions { start: resolve(self.reading.start, &lake).await?, ..reading };
         let open = |subscription_type| {
             let options =
                 SubscriptionOptions { subscription_type, consumer: consumer.clone(), ..self.options.clone() };
-            Box::pin(Subscription::open(&lake, name.clone(), options))
+            Subscription::open(&lake, name.clone(), options)
         };
-        let opened = match open(self.subscription_type.unwrap_or_default()).await {
-            Err(SubscriptionError::OtherType { existing, .. }) if self.subscription_type.is_none() => {
-                open(existing).await
+        let subscription = match open(self.subscription_type.unwrap_or_default()).await {
+            Err(CoreError::OtherType { existing, .. }) if self.subscription_type.is_none() => {
+                open(existing).await?
             }
-            opened => opened,
-        };
-        let subscription = match opened {
-            Ok(subscription) => subscription,
-            Err(error) => return Err(self.reading.queue.explain(error, self.reading.start).await),
+            opened => opened?,
         };
         let monitor = Arc::new(SubscriptionMonitor::new(&lake, name).into());
-        let control = SubscriptionControl { handle: subscription.handle(), monitor, lake };
+        let control = SubscriptionControl { handle: subscription.handle(), monitor };
         Ok(QueueSubscription { subscription, control, failure: None })
     }
 }
@@ -178,7 +174,7 @@ impl QueueSubscription {
                     return lost(format!("versions {first} to {last} expired before they were acknowledged"));
                 }
                 Ok(Delivery::End(_)) => {}
-                Err(error) => self.failure = Some(self.control.error(error)),
+                Err(error) => self.failure = Some(error.into()),
             }
         }
     }
@@ -205,7 +201,7 @@ impl QueueSubscription {
 
     /// Like [`close`](Self::close), for a program that was interrupted or has failed.
     pub async fn close_with(self, reason: CloseReason) -> Result<(), Error> {
-        self.subscription.close_with(reason).await.map_err(|error| self.control.error(error))
+        Ok(self.subscription.close_with(reason).await?)
     }
 }
 
@@ -214,22 +210,17 @@ impl QueueSubscription {
 pub struct SubscriptionControl {
     handle: Arc<SubscriptionHandle>,
     monitor: Arc<tokio::sync::Mutex<SubscriptionMonitor>>,
-    lake: Lake,
 }
 
 impl SubscriptionControl {
     /// See [`QueueSubscription::flush`].
     pub async fn flush(&self) -> Result<(), Error> {
-        self.handle.flush().await.map_err(|error| self.error(error))
+        Ok(self.handle.save().await?)
     }
 
     /// See [`QueueSubscription::statistics`].
     pub async fn statistics(&self) -> Result<Statistics, Error> {
-        self.monitor.lock().await.stats().await.map(Statistics::of).map_err(|error| self.error(error))
-    }
-
-    fn error(&self, error: SubscriptionError) -> Error {
-        Error::of_subscription(error, &self.lake)
+        Ok(Statistics::of(self.monitor.lock().await.stats().await?))
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use futures::{StreamExt, TryStreamExt, stream};
 
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::entry::LiveFile;
 use crate::log::lake::Lake;
 use crate::table::key_forms::is_data_file;
@@ -21,7 +21,7 @@ pub(super) async fn split<'a>(
     lake: &Lake,
     files: &'a [LiveFile],
     before_ms: i64,
-) -> Result<(Vec<&'a LiveFile>, Vec<&'a LiveFile>), QueueError> {
+) -> Result<(Vec<&'a LiveFile>, Vec<&'a LiveFile>), CoreError> {
     let (old, young) = files.split_at(files.partition_point(|file| file.committed_ms < before_ms));
     let is_sure = |file: &&LiveFile| file.origin.is_none() && file.committed_ms < before_ms - MAX_SKEW_MS;
     let (mut expired, unsure): (Vec<_>, Vec<_>) = old.iter().partition(is_sure);
@@ -46,7 +46,7 @@ pub(super) async fn split<'a>(
 }
 
 /// How many files of a stream were written before `before_ms`.
-async fn count_older(lake: &Lake, files: &[&LiveFile], before_ms: i64) -> Result<usize, QueueError> {
+async fn count_older(lake: &Lake, files: &[&LiveFile], before_ms: i64) -> Result<usize, CoreError> {
     // A binary search that begins with the youngest, which mostly settles it.
     let (mut low, mut high, mut next) = (0, files.len(), files.len() - 1);
     while low < high {
@@ -60,7 +60,7 @@ async fn count_older(lake: &Lake, files: &[&LiveFile], before_ms: i64) -> Result
 }
 
 /// When the youngest of these files was written, in Unix milliseconds.
-pub(super) async fn youngest_ms(lake: &Lake, files: &[&LiveFile]) -> Result<i64, QueueError> {
+pub(super) async fn youngest_ms(lake: &Lake, files: &[&LiveFile]) -> Result<i64, CoreError> {
     let streams = streams(files.iter().copied());
     let times: Vec<_> = streams.iter().map(|files| written_ms(lake, files[files.len() - 1])).collect();
     let times: Vec<_> = stream::iter(times).buffered(HEADS_AT_ONCE).try_collect().await?;
@@ -79,7 +79,7 @@ fn streams<'a>(files: impl IntoIterator<Item = &'a LiveFile>) -> Vec<Vec<&'a Liv
     streams.into_values().collect()
 }
 
-async fn written_ms(lake: &Lake, file: &LiveFile) -> Result<i64, QueueError> {
+async fn written_ms(lake: &Lake, file: &LiveFile) -> Result<i64, CoreError> {
     // Our compacted files and dead letters have the store's time in the log.
     let has_it = file.origin.is_none() && is_data_file(&file.path);
     let path = percent_encoding::percent_decode_str(&file.path).decode_utf8_lossy();

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::change::Change;
 use crate::blocking::spawn_blocking;
-use crate::error::{Obstacle, QueueError};
+use crate::error::{CoreError, Obstacle};
 use crate::log::entry::{ENGINE_INFO, commit_of_metadata};
 use crate::log::lake::Lake;
 use crate::random;
@@ -14,13 +14,13 @@ use crate::table::commit::Committer;
 use crate::table::open::{Opened, open, snapshot};
 
 /// Opens a table to remove rows from it. If it is append-only, changes that if `clear` is set, and fails otherwise.
-pub(super) async fn open_for_removal(lake: &Lake, clear: bool) -> Result<Opened, QueueError> {
+pub(super) async fn open_for_removal(lake: &Lake, clear: bool) -> Result<Opened, CoreError> {
     let opened = open(lake).await?;
     if !is_append_only(&opened.protocol, &opened.metadata) {
         return Ok(opened);
     }
     if !clear {
-        return Err(Obstacle::AppendOnly.at(lake.describe()));
+        return Err(lake.obstructed(Obstacle::AppendOnly));
     }
     let mut metadata = whole_metadata(lake, opened.version).await?;
     metadata["configuration"][APPEND_ONLY] = json!("false");
@@ -34,7 +34,7 @@ pub(super) async fn open_for_removal(lake: &Lake, clear: bool) -> Result<Opened,
 }
 
 /// The complete `metaData` as the log has it, with the fields that `entry::Metadata` leaves out.
-async fn whole_metadata(lake: &Lake, version: u64) -> Result<Value, QueueError> {
+async fn whole_metadata(lake: &Lake, version: u64) -> Result<Value, CoreError> {
     let place = lake.clone();
     let read = spawn_blocking(move || {
         let snapshot = snapshot(&place, Some(version)).map_err(|error| error.to_string())?;

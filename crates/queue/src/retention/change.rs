@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use uuid::Uuid;
 
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::entry::{Entry, LiveFile, commit_of_expired};
 use crate::log::lake::Lake;
 use crate::random;
@@ -17,14 +17,14 @@ pub(super) struct Change<'a> {
 }
 
 impl Change<'_> {
-    fn overtaken(&self) -> QueueError {
+    fn overtaken(&self) -> CoreError {
         let detail = "another writer changed more of it meanwhile than to add messages; run it again";
         self.lake.cannot("maintain", detail.to_owned())
     }
 }
 
 impl Proposal for Change<'_> {
-    type Error = QueueError;
+    type Error = CoreError;
 
     fn commit_id(&self) -> Uuid {
         self.commit_id
@@ -34,11 +34,11 @@ impl Proposal for Change<'_> {
         self.entry.clone()
     }
 
-    fn passed(&mut self, _: u64, entry: &Entry) -> Result<(), QueueError> {
+    fn passed(&mut self, _: u64, entry: &Entry) -> Result<(), CoreError> {
         if !entry.removes.is_empty() || entry.metadata.is_some() { Err(self.overtaken()) } else { Ok(()) }
     }
 
-    fn skipped(&mut self, _next: u64) -> Result<(), QueueError> {
+    fn skipped(&mut self, _next: u64) -> Result<(), CoreError> {
         Err(self.overtaken())
     }
 }
@@ -49,7 +49,7 @@ pub(super) async fn expire(
     committer: &mut Committer,
     files: &[&LiveFile],
     files_a_commit: usize,
-) -> Result<(), QueueError> {
+) -> Result<(), CoreError> {
     for files in files.chunks(files_a_commit) {
         let commit_id = random::id();
         let entry = Bytes::from(commit_of_expired(commit_id, lake.store().now_ms(), files));
@@ -61,8 +61,8 @@ pub(super) async fn expire(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::produce::producer::{Producer, ProducerOptions};
     use crate::storage::{Config, Store};
-    use crate::{Producer, ProducerOptions};
     use s3mq_server::Server;
     use tokio::time::Instant;
 

@@ -12,7 +12,7 @@ use super::change::Change;
 use crate::blocking::off_the_runtime;
 use crate::data::columns::Layout;
 use crate::data::parquet_file::{self, Opened};
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::entry::{LiveFile, commit_of_compaction};
 use crate::log::lake::Lake;
 use crate::random;
@@ -30,7 +30,7 @@ pub(super) async fn compact(
     committer: &mut Committer,
     files: &[&LiveFile],
     files_at_once: usize,
-) -> Result<u64, QueueError> {
+) -> Result<u64, CoreError> {
     let mut small: Vec<_> =
         files.iter().copied().filter(|file| file.origin.is_some() && file.size <= MAX_SMALL_BYTES).collect();
     small.sort_by_key(|file| file.committed_ms);
@@ -55,14 +55,14 @@ async fn replace<'a>(
     lake: &Lake,
     committer: &mut Committer,
     files: &[&'a LiveFile],
-) -> Result<u64, QueueError> {
+) -> Result<u64, CoreError> {
     let reads: Vec<_> = files.iter().map(|file| open(lake, file)).collect();
     let mut reads: Vec<_> = stream::iter(reads).buffered(GETS_AT_ONCE).collect().await;
     // A store may refuse one rotten file for ever. If it refuses all, the fault isn't theirs.
     if reads.iter().all(Result::is_err) {
         reads.pop().transpose()?;
     }
-    let intact = |(file, read): (&&'a LiveFile, Result<Result<Opened, String>, QueueError>)| {
+    let intact = |(file, read): (&&'a LiveFile, Result<Result<Opened, String>, CoreError>)| {
         let opened = read.unwrap_or_else(|error| Err(error.to_string())).inspect_err(|problem| {
             tracing::warn!(
                 "{} is not compacted: {problem}",
@@ -99,7 +99,7 @@ async fn replace<'a>(
 
 /// Fetches a file. The inner error says that it is missing or damaged: in the merged file, its damage would have a valid
 /// checksum.
-async fn open(lake: &Lake, file: &LiveFile) -> Result<Result<Opened, String>, QueueError> {
+async fn open(lake: &Lake, file: &LiveFile) -> Result<Result<Opened, String>, CoreError> {
     let (key, rows) = (lake.prefix().join(&file.path), file.origin.map(|origin| origin.rows));
     let Some(body) = lake.read_file(&key).await? else { return Ok(Err("it is no longer there".to_owned())) };
     let bytes = parquet_file::opening_bytes(&body);

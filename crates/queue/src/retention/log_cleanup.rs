@@ -8,7 +8,7 @@ use futures::{StreamExt, stream};
 use object_store::ObjectMeta;
 use object_store::path::Path;
 
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::cleaned::note_before;
 use crate::log::file_names::{checkpoint_name, version_of_entry, version_of_log_file};
 use crate::log::lake::Lake;
@@ -20,11 +20,11 @@ const MAX_UNLISTED: u64 = 1_000;
 
 /// Deletes the files of the log that were written before `before_ms`, in Unix milliseconds, up to the newest checkpoint
 /// among them. Returns how many, and when the oldest remaining entry was written.
-pub(super) async fn clean(lake: &Lake, before_ms: i64) -> Result<(u64, Option<i64>), QueueError> {
+pub(super) async fn clean(lake: &Lake, before_ms: i64) -> Result<(u64, Option<i64>), CoreError> {
     lake.store().again_if_unsorted(|| clean_once(lake, before_ms)).await
 }
 
-async fn clean_once(lake: &Lake, before_ms: i64) -> Result<(u64, Option<i64>), QueueError> {
+async fn clean_once(lake: &Lake, before_ms: i64) -> Result<(u64, Option<i64>), CoreError> {
     let Some(mut oldest) = lake.oldest_version().await? else { return Ok((0, None)) };
     let log = lake.prefix().child("_delta_log");
     let mut listing = lake.store().objects().list(Some(log.path()));
@@ -75,7 +75,7 @@ async fn clean_once(lake: &Lake, before_ms: i64) -> Result<(u64, Option<i64>), Q
 
 /// Deletes these files in order, for as long as the log has the entry `kept` that was listed after them. While this process
 /// is suspended, another table with the same keys may take the place of its own.
-async fn delete_before(lake: &Lake, kept: &ObjectMeta, keys: Vec<Path>) -> Result<u64, QueueError> {
+async fn delete_before(lake: &Lake, kept: &ObjectMeta, keys: Vec<Path>) -> Result<u64, CoreError> {
     // A HEAD has whole seconds.
     let is_same = |now: ObjectMeta| now.last_modified.timestamp() <= kept.last_modified.timestamp() + 1;
     for keys in keys.chunks(KEYS_A_DELETE) {

@@ -25,8 +25,8 @@ use self::append_only::open_for_removal;
 use self::change::expire;
 use self::compaction::compact;
 use self::table_files::TableFiles;
-use crate::error::QueueError;
-use crate::lease::{Lease, LeaseError};
+use crate::error::CoreError;
+use crate::lease::Lease;
 use crate::log::lake::Lake;
 use crate::storage::Requests;
 use crate::table::checkpoint::{CheckpointOptions, last_checkpoint, make_checkpoint};
@@ -89,23 +89,18 @@ const LEASE: Duration = Duration::from_secs(30);
 const ENTRIES_A_CONNECTION: u64 = 64;
 const MAX_CONNECTIONS: u64 = 128;
 
-/// Does one round on a table that s3mq created. Its memory use grows with the number of the table's data files: 150 MB were
-/// measured with 100,000.
-///
-/// # Errors
-/// If the store fails, the table isn't one of ours or is append-only, another process maintains it, or another writer
-/// removed files from it meanwhile. What was done by then isn't undone.
-pub async fn maintain(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, QueueError> {
+/// Does one round on a table that s3mq created.
+pub(crate) async fn maintain(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, CoreError> {
     let lake = &lake.bound();
     let opened = open(lake).await?;
     check_writable(lake, &opened.protocol, &opened.metadata, false).await?;
     let holder = format!("process {}", std::process::id());
-    let lease = Lease::acquire(lake.store(), lake.prefix().join(MAINTAINER), &holder, LEASE);
+    let lease = Lease::take(lake.store(), lake.prefix().join(MAINTAINER), &holder, LEASE);
     let Some(lease) = lake.store().unless_full(lease).await else {
         return Err(make_room(lake, &opened, options).await?);
     };
     let lease = lease.map_err(|error| match error {
-        LeaseError::Held { holder, .. } => lake.cannot("maintain", format!("{holder} does so already")),
+        CoreError::LeaseHeld { holder, .. } => lake.cannot("maintain", format!("{holder} does so already")),
         error => lake.cannot("maintain", error.to_string()),
     })?;
     let maintained = tokio::select! {
@@ -120,7 +115,7 @@ pub async fn maintain(lake: &Lake, options: &RetentionOptions) -> Result<Maintai
     maintained
 }
 
-async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, QueueError> {
+async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, CoreError> {
     let before = lake.store().requests();
     // Before the table is read: if this process freezes, it must not judge files that it doesn't know.
     let now_ms = lake.store().now_ms();
@@ -155,7 +150,7 @@ async fn expires_ms(
     table: &Opened,
     options: &RetentionOptions,
     now_ms: i64,
-) -> Result<i64, QueueError> {
+) -> Result<i64, CoreError> {
     let expires_ms = now_ms - options.retention.as_millis() as i64;
     if options.keep_unacknowledged {
         return Ok(expires_ms.min(unacknowledged::since_ms(lake, table).await?));
@@ -174,7 +169,7 @@ async fn delete_old(
     known_ms: i64,
     expires_ms: i64,
     options: &RetentionOptions,
-) -> Result<(u64, u64), QueueError> {
+) -> Result<(u64, u64), CoreError> {
     let (of_log, oldest_ms) = log_cleanup::clean(lake, expires_ms).await?;
     let Some(oldest_ms) = oldest_ms else { return Ok((of_log, 0)) };
     Ok((
@@ -184,11 +179,7 @@ async fn delete_old(
 }
 
 /// Does what a round can do on a full store, from the last checkpoint. Returns the error that says so.
-async fn make_room(
-    lake: &Lake,
-    table: &Opened,
-    options: &RetentionOptions,
-) -> Result<QueueError, QueueError> {
+async fn make_room(lake: &Lake, table: &Opened, options: &RetentionOptions) -> Result<CoreError, CoreError> {
     let expires_ms = expires_ms(lake, table, options, lake.store().now_ms()).await?;
     let mut deleted = (0, 0);
     if let Some(&version) = lake.list_checkpoints(None).await?.last()

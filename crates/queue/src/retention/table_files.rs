@@ -10,7 +10,7 @@ use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::{ArrowReaderOptions, ParquetRecordBatchReaderBuilder};
 
 use crate::blocking::spawn_blocking;
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::entry::{LiveFile, origin_of_tags};
 use crate::log::file_names::checkpoint_name;
 use crate::log::lake::Lake;
@@ -27,7 +27,7 @@ pub(super) struct TableFiles {
 
 impl TableFiles {
     /// Reads the data files from the checkpoint of this version.
-    pub(super) async fn read(lake: &Lake, version: u64) -> Result<Self, QueueError> {
+    pub(super) async fn read(lake: &Lake, version: u64) -> Result<Self, CoreError> {
         let failed = |detail: String| {
             lake.cannot("maintain", format!("the checkpoint of version {version} can't be read: {detail}"))
         };

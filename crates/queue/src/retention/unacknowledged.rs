@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use crate::consume::position::Position;
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::entry::Add;
 use crate::log::lake::Lake;
 use crate::storage::remedy::Remedy;
-use crate::subscription::{SubscriptionError, mark_delete_positions, slowest_subscription};
+use crate::subscription::{mark_delete_positions, slowest_subscription};
 use crate::table::open::Opened;
 
 /// The most time from a data file's `modificationTime` to the moment when the store has its commit.
@@ -15,7 +15,7 @@ const COMMIT_TAKES: Duration = Duration::from_secs(600);
 
 /// The earliest `modificationTime` of data files with messages that a subscription hasn't acknowledged, in Unix
 /// milliseconds; `i64::MAX` if there are none.
-pub(super) async fn since_ms(lake: &Lake, table: &Opened) -> Result<i64, QueueError> {
+pub(super) async fn since_ms(lake: &Lake, table: &Opened) -> Result<i64, CoreError> {
     let Some((mark, name)) = slowest_subscription(lake, table).await? else { return Ok(i64::MAX) };
     if mark.is_in_snapshot() {
         tracing::info!("the subscription {name} keeps the whole table");
@@ -31,11 +31,7 @@ pub(super) async fn since_ms(lake: &Lake, table: &Opened) -> Result<i64, QueueEr
 }
 
 /// Warns of each subscription with unacknowledged messages that were committed before `before_ms`, of the store's clock.
-pub(super) async fn warn_if_older(
-    lake: &Lake,
-    table: &Opened,
-    before_ms: i64,
-) -> Result<(), SubscriptionError> {
+pub(super) async fn warn_if_older(lake: &Lake, table: &Opened, before_ms: i64) -> Result<(), CoreError> {
     let marks = mark_delete_positions(lake).await?;
     let oldest = if marks.is_empty() { None } else { lake.oldest_version().await? };
     for (name, mark) in marks {
@@ -46,7 +42,7 @@ pub(super) async fn warn_if_older(
             tracing::warn!(
                 "{}: messages expire that the subscription `{name}` has not acknowledged, from version {version} on; {}",
                 lake.describe(),
-                Remedy::KeepUnacknowledged
+                lake.store().words(Remedy::KeepUnacknowledged)
             );
         }
     }
@@ -59,7 +55,7 @@ async fn first_older(
     mark: Position,
     latest: u64,
     before_ms: i64,
-) -> Result<Option<u64>, QueueError> {
+) -> Result<Option<u64>, CoreError> {
     for version in mark.version..=latest {
         let read = lake.read_backlog_entry(version).await?;
         if read.written_ms >= before_ms {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::{StreamExt, TryStreamExt, future};
 
 use super::table_files::TableFiles;
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::lake::Lake;
 use crate::table::key_forms::is_data_file;
 use crate::table::objects::{delete_all, list};
@@ -21,7 +21,7 @@ pub(super) async fn delete_unused(
     files: TableFiles,
     oldest_ms: i64,
     grace: Duration,
-) -> Result<u64, QueueError> {
+) -> Result<u64, CoreError> {
     let grace_ms = grace.as_millis() as i64;
     let removed_ms = lake.store().now_ms() - grace_ms;
     let removed = files.removed.iter().filter(|(_, when_ms)| *when_ms >= removed_ms).map(|(path, _)| path);

@@ -341,7 +341,7 @@ fn producers_that_begin_together_stop_racing_for_versions() {
             let (connection, lake) = table(&world.bucket).await;
             // On a whole second, so that all have the same intervals.
             sleep(SECOND - Duration::from_nanos(s3mq_clock::monotonic_ns() % 1_000_000_000)).await;
-            producers.push((connection, Queue::of_checked(lake).producer().open().await.unwrap()));
+            producers.push((connection, Queue::from_checked(lake).producer().open().await.unwrap()));
         }
         for second in 0..30 {
             if second == 20 {
@@ -431,7 +431,7 @@ fn a_subscription_that_is_in_use_names_its_type() {
     simulate(2, async |world| {
         world.stream().await;
         let error = Subscription::open(&world.lake, name(), Default::default()).await.unwrap_err();
-        assert!(matches!(error, SubscriptionError::OtherType { existing: Shared, .. }), "{error}");
+        assert!(matches!(error, CoreError::OtherType { existing: Shared, .. }), "{error}");
     })
     .unwrap();
 }

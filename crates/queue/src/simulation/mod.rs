@@ -24,6 +24,21 @@ use tokio::time::{Instant, advance, sleep, timeout};
 pub(crate) use self::determinism::{block, draw, is_running};
 use self::store::{Bucket, Connection, Frozen, Of, connect};
 use crate::SubscriptionType::{Exclusive, Failover, KeyShared, Shared};
+use crate::consume::consumer::{Consumer, ConsumerOptions};
+use crate::error::CoreError;
+use crate::log::lake::Lake;
+use crate::produce::producer::{Producer, ProducerOptions};
+use crate::produce::transactional_producer::TransactionalProducer;
+use crate::retention::maintain;
+use crate::subscription::{
+    Subscription, SubscriptionOptions, delete_subscription, list_subscriptions, seek_subscription,
+    subscription_stats,
+};
+use crate::table::bench_lock::{lock_out_benches, lock_prefix};
+use crate::table::checkpoint::make_checkpoint;
+use crate::table::clean::delete_tables;
+use crate::table::ownership::mark_directory;
+// The types that the low level shares with the core.
 use crate::*;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -137,7 +152,7 @@ impl World {
             ledger.require(is_whole || is_deleted, || {
                 format!("{numbers:?} were sent, and are in {versions:?}")
             });
-            Ok::<_, QueueError>(())
+            Ok::<_, CoreError>(())
         };
         self.start(Role::Producer, frozen, run).await;
     }
@@ -165,7 +180,7 @@ impl World {
         }
         let run = async move |lake: Lake| {
             let mut subscription = match Subscription::open(&lake, name(), options).await {
-                Err(SubscriptionError::Held { .. }) => return Ok(()),
+                Err(CoreError::Held { .. }) => return Ok(()),
                 opened => opened?,
             };
             loop {
@@ -195,7 +210,7 @@ impl World {
                 }
             }
         };
-        self.start::<_, SubscriptionError>(Role::Consumer, Frozen::No, run).await;
+        self.start::<_, CoreError>(Role::Consumer, Frozen::No, run).await;
     }
 
     async fn maintain(&mut self, frozen: Frozen) {

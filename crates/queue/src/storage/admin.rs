@@ -6,8 +6,8 @@ use aws_sdk_s3::Client;
 use aws_sdk_s3::types::{BucketLocationConstraint, CreateBucketConfiguration};
 use object_store::list::{PaginatedListOptions, PaginatedListStore};
 
-use super::config::Config;
-use super::error::{Diagnosis, StorageError};
+use super::config::Settings;
+use super::error::StoreError;
 use super::lake_path::Prefix;
 use super::retry::RetryingStore;
 
@@ -15,7 +15,7 @@ use super::retry::RetryingStore;
 #[derive(Clone, Debug)]
 pub struct Admin {
     pub(super) client: Client,
-    pub(super) config: Arc<Config>,
+    pub(super) config: Arc<Settings>,
     pub(super) objects: RetryingStore,
 }
 
@@ -25,14 +25,8 @@ impl Admin {
         &self.client
     }
 
-    /// Lists one key below `prefix` to check that the store answers, accepts the credentials and has the bucket; the error
-    /// says what to do. A HEAD of the bucket wouldn't do: its answer has no body that says what is wrong.
-    pub async fn probe(&self, prefix: &Prefix) -> Result<(), StorageError> {
-        self.diagnose(prefix).await.map_err(|diagnosis| diagnosis.error)
-    }
-
-    /// Like [`Admin::probe`].
-    pub(crate) async fn diagnose(&self, prefix: &Prefix) -> Result<(), Diagnosis> {
+    /// Lists one key below `prefix`. The error says what to do.
+    pub(crate) async fn diagnose(&self, prefix: &Prefix) -> Result<(), StoreError> {
         if self.config.is_directory_bucket() {
             return self.probe_in_session(prefix).await;
         }
@@ -44,24 +38,24 @@ impl Admin {
             .send()
             .await
             .map(drop)
-            .map_err(|error| Diagnosis::from_sdk(&self.config, "LIST", &error))
+            .map_err(|error| StoreError::from_sdk(&self.config, "LIST", &error))
     }
 
     /// Lists through the queue's client, so that its session is what is tested.
-    async fn probe_in_session(&self, prefix: &Prefix) -> Result<(), Diagnosis> {
+    async fn probe_in_session(&self, prefix: &Prefix) -> Result<(), StoreError> {
         let directory = prefix.directory();
         let one = || PaginatedListOptions { max_keys: Some(1), ..PaginatedListOptions::default() };
         let list = || self.objects.pages.list_paginated(Some(&directory), one());
         let listed = self.objects.retry("LIST", &directory, list).await;
-        listed.map(drop).map_err(|error| Diagnosis::of_request(&self.config, "LIST", &error))
+        listed.map(drop).map_err(|error| StoreError::from_request(&self.config, "LIST", &error))
     }
 
-    /// Creates the bucket, unless it exists and is ours. Fails if the store refuses.
-    pub async fn create_bucket(&self) -> Result<(), StorageError> {
+    /// Creates the bucket, unless it exists and is ours.
+    pub(crate) async fn ensure_bucket(&self) -> Result<(), StoreError> {
         if self.config.is_directory_bucket() {
             let problem =
                 "s3mq doesn't create directory buckets; use the AWS console or `aws s3api create-bucket`";
-            return Err(StorageError::Other(problem.to_owned()));
+            return Err(StoreError::other(problem.to_owned()));
         }
         let mut request = self.client.create_bucket().bucket(&self.config.bucket);
         let region = &self.config.region;
@@ -77,7 +71,7 @@ impl Admin {
             Err(error) if error.as_service_error().is_some_and(|e| e.is_bucket_already_owned_by_you()) => {
                 Ok(())
             }
-            Err(error) => Err(Diagnosis::from_sdk(&self.config, "CreateBucket", &error).error),
+            Err(error) => Err(StoreError::from_sdk(&self.config, "CreateBucket", &error)),
         }
     }
 }

@@ -18,12 +18,14 @@ use super::error_text::is_out_of_files;
 use super::mismatch::Mismatch;
 use super::outcome::{Outcome, note, one_line};
 use super::purpose::{Purpose, Target};
+use super::remedy::Wording;
 
 /// Makes `object_store`'s HTTP client count its requests.
 #[derive(Debug)]
 pub(super) struct CountingService {
     pub(super) inner: HttpClient,
     pub(super) state: Arc<ConnectionState>,
+    pub(super) wording: Wording,
 }
 
 /// Counts an attempt that is cancelled before its answer: the store bills it all the same.
@@ -72,7 +74,7 @@ impl HttpService for CountingService {
             Err(error) => {
                 self.state
                     .availability
-                    .failed(Failure::NoAnswer(one_line(error) + &Mismatch::advice(mismatch)));
+                    .failed(Failure::NoAnswer(one_line(error) + &Mismatch::advice(mismatch, self.wording)));
                 (None, 0)
             }
         };

@@ -16,11 +16,11 @@ use object_store::aws::AwsCredential;
 use parking_lot::Mutex;
 
 use self::login::{Login, Turn};
-use super::config::{Config, Credentials, login_command};
-use super::error::StorageError;
+use super::config::{Config, Credentials, Settings, login_command};
+use super::error::{Cause, StoreError};
 use super::error_text::chain;
 use super::outcome::one_line;
-use super::remedy::Remedy;
+use super::remedy::{Remedy, Wording};
 use super::variables::Variables;
 
 /// Credentials are renewed half way to their expiry, but no earlier than this before it: until then, an instance role and
@@ -96,6 +96,7 @@ struct Source {
     /// How long a renewal may take. The first credentials have no limit, since a person may be typing a code.
     timeout: Duration,
     jitter: Duration,
+    wording: Wording,
     login: Option<Login>,
 }
 
@@ -130,11 +131,11 @@ fn now() -> SystemTime {
 }
 
 /// The signer panics on control characters.
-fn fits_headers(texts: &[&str]) -> Result<(), StorageError> {
+fn fits_headers(texts: &[&str]) -> Result<(), StoreError> {
     let problem =
         "the access key, session token or region contains a line break or control character; remove it";
     match texts.iter().any(|text| text.contains(char::is_control)) {
-        true => Err(StorageError::Credentials(problem.to_owned())),
+        true => Err(StoreError::new(Cause::Credentials, problem.to_owned())),
         false => Ok(()),
     }
 }
@@ -144,7 +145,7 @@ impl Source {
         self.login.as_ref()?.turn().await
     }
 
-    async fn fetch(&self, turn: Option<Turn>) -> Result<Held, StorageError> {
+    async fn fetch(&self, turn: Option<Turn>) -> Result<Held, StoreError> {
         let given = match self.login {
             Some(_) => login::ask(self.provider.clone(), turn).await,
             None => self.provider.provide_credentials().await,
@@ -159,7 +160,7 @@ impl Source {
         Ok(Held { credential, times: given.expiry().map(|expiry| Times::new(expiry, now(), self.jitter)) })
     }
 
-    fn explain(&self, error: &CredentialsError) -> StorageError {
+    fn explain(&self, error: &CredentialsError) -> StoreError {
         let cause = match (error, login_command(|name| self.variables.get(name))) {
             (CredentialsError::CredentialsNotLoaded(_), _) => {
                 "no variable, profile or role has any".to_owned()
@@ -169,12 +170,13 @@ impl Source {
                 // The outer errors only say that a provider failed.
                 let cause = chain(error).find(|cause| !cause.is::<CredentialsError>());
                 let cause = one_line(cause.unwrap_or(error));
-                return StorageError::Credentials(format!(
-                    "the AWS login gives no credentials ({cause}); run `{login}`"
-                ));
+                return StoreError::new(
+                    Cause::Credentials,
+                    format!("the AWS login gives no credentials ({cause}); run `{login}`"),
+                );
             }
         };
-        StorageError::Other(format!(
+        StoreError::other(format!(
             "no AWS credentials found ({cause}); set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE"
         ))
     }
@@ -182,7 +184,7 @@ impl Source {
 
 impl Keys {
     /// Asks for them at once, so that missing credentials are reported before anything is started.
-    pub(super) async fn find(config: &Config, variables: Arc<Variables>) -> Result<Self, StorageError> {
+    pub(super) async fn find(config: &Settings, variables: Arc<Variables>) -> Result<Self, StoreError> {
         fits_headers(&[&config.region])?;
         let login = match config.credentials {
             Credentials::Chain => Login::find(&variables).await,
@@ -190,10 +192,18 @@ impl Keys {
         };
         let provider = provider(config, &variables, login.as_ref()).await;
         let jitter = MAX_JITTER.mul_f64(rand::random());
-        Self::new(Source { provider, variables, timeout: config.request_timeout, jitter, login }).await
+        Self::new(Source {
+            provider,
+            variables,
+            timeout: config.request_timeout,
+            jitter,
+            wording: config.wording,
+            login,
+        })
+        .await
     }
 
-    async fn new(source: Source) -> Result<Self, StorageError> {
+    async fn new(source: Source) -> Result<Self, StoreError> {
         let held = Arc::new(Mutex::new(source.fetch(source.turn().await).await?));
         Ok(Self { source: Arc::new(source), held, renewing: Arc::default() })
     }
@@ -202,7 +212,7 @@ impl Keys {
         self.held.lock().times.filter(|times| times.renew_at <= now())
     }
 
-    async fn current(&self) -> Result<Arc<AwsCredential>, StorageError> {
+    async fn current(&self) -> Result<Arc<AwsCredential>, StoreError> {
         match self.due() {
             Some(times) if times.wait_from <= now() => {
                 let _renewing = self.renewing.lock().await;
@@ -222,11 +232,14 @@ impl Keys {
     }
 
     /// Fails only if the old credentials have expired.
-    async fn renew(&self) -> Result<(), StorageError> {
+    async fn renew(&self) -> Result<(), StoreError> {
         let Some(times) = self.due() else { return Ok(()) };
         let timeout = self.source.timeout;
         let silent = |_| {
-            StorageError::Other(format!("their source gave none in {timeout:?} {}", Remedy::RequestTimeout))
+            StoreError::other(format!(
+                "their source gave none in {timeout:?} {}",
+                Remedy::RequestTimeout.words(self.source.wording)
+            ))
         };
         let turn = self.source.turn().await;
         match tokio::time::timeout(timeout, self.source.fetch(turn)).await.map_err(silent).flatten() {
@@ -301,6 +314,7 @@ mod tests {
             variables: Arc::default(),
             timeout: HOUR,
             jitter: Duration::ZERO,
+            wording: |_| None,
             login: None,
         })
         .await

@@ -5,48 +5,72 @@ use std::error::Error;
 use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
 use url::{Position, Url};
 
-use super::config::Config;
+use super::config::Settings;
 use super::error_text::{compact, is_out_of_files};
 use super::mismatch::Mismatch;
 use super::outcome::{Outcome, RequestFailed, is_not_now, one_line, refusal};
 use super::remedy::Remedy;
 
 /// A failure of the store; its text is one line.
-#[derive(Debug, thiserror::Error)]
-pub enum StorageError {
-    /// The store answers with a temporary error.
-    #[error("{0}")]
-    Failing(String),
-    /// The store refuses the credentials or, because of a wrong clock, the signature. No request succeeds until that is
-    /// fixed.
-    #[error("{0}")]
-    Credentials(String),
-    /// Anything else.
-    #[error("{0}")]
-    Other(String),
-}
-
-/// A failure of the store, with what [`StorageError`] has no field for.
-#[derive(Debug)]
-pub(crate) struct Diagnosis {
-    pub error: StorageError,
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{message}")]
+pub(crate) struct StoreError {
+    pub cause: Cause,
     pub remedy: Option<Remedy>,
-    /// Whether no answer came.
-    pub is_unreachable: bool,
+    pub message: String,
 }
 
-impl From<StorageError> for Diagnosis {
-    fn from(error: StorageError) -> Self {
-        Self { error, remedy: None, is_unreachable: false }
+/// Why the store failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Cause {
+    /// It refuses the credentials or, because of a wrong clock, the signature.
+    Credentials,
+    /// It answered a probe with a temporary error.
+    Failing,
+    /// It didn't answer a probe.
+    Unreachable,
+    /// It answered nothing for the stall timeout.
+    Stalled,
+    /// The last attempt took longer than the request timeout.
+    TimedOut,
+    /// A request met temporary errors for the retry timeout.
+    Temporary,
+    /// A request was refused, or the cause isn't known.
+    Other,
+}
+
+impl Cause {
+    /// Why the request behind this error was given up.
+    pub(crate) fn new(error: &(dyn Error + 'static)) -> Self {
+        match RequestFailed::among_causes(error) {
+            Some(failed) if failed.outage.is_some() => Self::Stalled,
+            Some(failed) if failed.is_timed_out => Self::TimedOut,
+            Some(failed) if failed.is_retryable => Self::Temporary,
+            _ => Self::Other,
+        }
+    }
+
+    /// The timeout that ran out.
+    pub(crate) fn timeout(self) -> Option<Remedy> {
+        match self {
+            Self::Stalled => Some(Remedy::StallTimeout),
+            Self::TimedOut => Some(Remedy::RequestTimeout),
+            Self::Temporary => Some(Remedy::RetryTimeout),
+            _ => None,
+        }
     }
 }
 
 /// What to do about an endpoint that doesn't answer, if nothing more is known.
 pub(crate) const CHECK: &str = "check the endpoint";
 
-impl Diagnosis {
-    fn other(text: String) -> Self {
-        StorageError::Other(text).into()
+impl StoreError {
+    pub(crate) fn new(cause: Cause, message: String) -> Self {
+        Self { cause, remedy: None, message }
+    }
+
+    pub(crate) fn other(message: String) -> Self {
+        Self::new(Cause::Other, message)
     }
 
     fn with(self, remedy: Remedy) -> Self {
@@ -54,19 +78,16 @@ impl Diagnosis {
     }
 
     /// Converts an error of the AWS SDK.
-    pub(super) fn from_sdk<E>(config: &Config, method: &str, error: &SdkError<E>) -> Self
+    pub(super) fn from_sdk<E>(config: &Settings, method: &str, error: &SdkError<E>) -> Self
     where
         E: ProvideErrorMetadata + Error + 'static,
     {
         let place = config.describe();
         let unreachable = |detail: &str, mismatch: Option<Mismatch>| {
-            let advice = mismatch.map_or(CHECK.to_owned(), |mismatch| mismatch.to_string());
+            let advice =
+                mismatch.map_or(CHECK.to_owned(), |mismatch| mismatch.words(config.wording).to_owned());
             let text = format!("the store does not answer: {detail}; {advice} ({place})");
-            Self {
-                error: StorageError::Other(text),
-                remedy: mismatch.map(Mismatch::remedy),
-                is_unreachable: true,
-            }
+            Self { cause: Cause::Unreachable, remedy: mismatch.map(Mismatch::remedy), message: text }
         };
         if is_out_of_files(error) {
             return Self::out_of_files();
@@ -89,9 +110,9 @@ impl Diagnosis {
             let kind = header("content-type").map(|kind| format!(", {}", compact(kind))).unwrap_or_default();
             return Self::no_s3_server(&place, &format!("answers {status}{kind}"));
         }
-        Self::of_answer(config, &answer).unwrap_or_else(|| match status {
+        Self::from_answer(config, &answer).unwrap_or_else(|| match status {
             status if is_not_now(status) || answer.is_temporary() => {
-                StorageError::Failing(format!("{place} fails: {}", one_line(error))).into()
+                Self::new(Cause::Failing, format!("{place} fails: {}", one_line(error)))
             }
             _ if answer.code.is_some() || answer.is_denied() => {
                 Self::other(format!("{method} on {place}: {}", refusal(method, &answer, false)))
@@ -101,11 +122,11 @@ impl Diagnosis {
     }
 
     /// Converts an error of `object_store`; `what` describes the request.
-    pub(super) fn of_request(config: &Config, what: &str, error: &object_store::Error) -> Self {
+    pub(super) fn from_request(config: &Settings, what: &str, error: &object_store::Error) -> Self {
         let outcome = RequestFailed::among_causes(error).map(|failed| &failed.outcome);
-        outcome.and_then(|outcome| Self::of_answer(config, outcome)).unwrap_or_else(|| Self {
+        outcome.and_then(|outcome| Self::from_answer(config, outcome)).unwrap_or_else(|| Self {
             remedy: outcome.and_then(|outcome| outcome.mismatch).map(Mismatch::remedy),
-            ..Self::other(format!("{what} on {}: {}", config.describe(), one_line(error)))
+            ..Self::new(Cause::new(error), format!("{what} on {}: {}", config.describe(), one_line(error)))
         })
     }
 
@@ -121,17 +142,18 @@ impl Diagnosis {
         ))
     }
 
-    fn wrong_region(place: &str, detail: &str) -> Self {
+    fn wrong_region(config: &Settings, detail: &str) -> Self {
         Self::other(format!(
-            "the store is in another region than requests are signed for ({detail}); {} ({place})",
-            Remedy::Region
+            "the store is in another region than requests are signed for ({detail}); {} ({})",
+            config.words(Remedy::Region),
+            config.describe()
         ))
         .with(Remedy::Region)
     }
 
     /// The error for a refusal whose cause is known from the status, code or headers of the answer. Its text says what to
     /// do.
-    fn of_answer(config: &Config, answer: &Outcome) -> Option<Self> {
+    pub(super) fn from_answer(config: &Settings, answer: &Outcome) -> Option<Self> {
         let place = &config.describe();
         if answer.is_out_of_files {
             return Some(Self::out_of_files());
@@ -144,7 +166,7 @@ impl Diagnosis {
         if let Some(region) = answer.region.as_ref().filter(|region| **region != config.region)
             && (redirect.is_some() || code == "AuthorizationHeaderMalformed")
         {
-            return Some(Self::wrong_region(place, &format!("it is in {region}")));
+            return Some(Self::wrong_region(config, &format!("it is in {region}")));
         }
         let location = answer.location.as_deref().filter(|location| !location.is_empty());
         if let Some(location) = location.filter(|_| redirect.is_some()) {
@@ -168,21 +190,22 @@ impl Diagnosis {
         };
         let text = match code {
             "AuthorizationHeaderMalformed" if message.contains("region") => {
-                return Some(Self::wrong_region(place, message));
+                return Some(Self::wrong_region(config, message));
             }
             "PermanentRedirect" | "IllegalLocationConstraintException" | "InvalidRegionName" => {
-                return Some(Self::wrong_region(place, &said));
+                return Some(Self::wrong_region(config, &said));
             }
             "NoSuchBucket" => {
                 return Some(
-                    Self::other(format!("no {place}; {}", Remedy::CreateBucket)).with(Remedy::CreateBucket),
+                    Self::other(format!("no {place}; {}", config.words(Remedy::CreateBucket)))
+                        .with(Remedy::CreateBucket),
                 );
             }
             "SecondLevelDomainForbidden" | "VirtualHostDomainRequired" => {
                 return Some(
                     Self::other(format!(
                         "{place} wants the bucket in the host's name ({said}); {}",
-                        Remedy::VirtualAddressing
+                        config.words(Remedy::VirtualAddressing)
                     ))
                     .with(Remedy::VirtualAddressing),
                 );
@@ -214,38 +237,28 @@ impl Diagnosis {
                 return Some(Self::other(format!(
                     "{place} answers {status}{said}, a redirect that doesn't say where to; check the endpoint, and \
                      on AWS {}",
-                    Remedy::Region
+                    config.words(Remedy::Region)
                 )).with(Remedy::Region));
             }
         };
-        Some(StorageError::Credentials(text).into())
-    }
-}
-
-impl StorageError {
-    /// The error for a failed request whose cause is known and won't go away by itself.
-    pub(crate) fn of_failure(config: &Config, error: &(dyn Error + 'static)) -> Option<Self> {
-        Some(Diagnosis::of_answer(config, &RequestFailed::among_causes(error)?.outcome)?.error)
-    }
-
-    /// The error for a failed request; `what` describes the request.
-    pub(crate) fn of_request(config: &Config, what: &str, error: &object_store::Error) -> Self {
-        Diagnosis::of_request(config, what, error).error
-    }
-
-    pub(super) fn from_object_store(error: object_store::Error) -> Self {
-        Self::Other(one_line(&error))
+        Some(Self::new(Cause::Credentials, text))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::storage::Config;
+
+    fn settings(config: Config) -> Settings {
+        Settings { config, wording: |_| None }
+    }
 
     #[test]
     fn credentials_that_renew_themselves_are_advised_where_there_are_any() {
         let answer = Outcome { code: Some("ExpiredToken".to_owned()), ..Outcome::default() };
-        let expired = |config: &Config| Diagnosis::of_answer(config, &answer).unwrap().error.to_string();
+        let expired =
+            |config: &Config| StoreError::from_answer(&settings(config.clone()), &answer).unwrap().message;
         let server = Config::of_server("http://127.0.0.1:9000", "bucket", "key", "secret").unwrap();
         assert!(!expired(&server).contains("SSO"));
         assert!(expired(&Config { endpoint: None, ..server }).contains("SSO"));
@@ -262,10 +275,13 @@ mod tests {
         ] {
             let body =
                 format!("<Error><Code>{code}</Code><Message>No.</Message><Region>{region}</Region></Error>");
-            let diagnosis =
-                Diagnosis::of_answer(&config, &Outcome::of(400, |_| None, body.as_bytes())).unwrap();
+            let diagnosis = StoreError::from_answer(
+                &settings(config.clone()),
+                &Outcome::of(400, |_| None, body.as_bytes()),
+            )
+            .unwrap();
             assert_eq!(diagnosis.remedy, remedy, "{body}");
-            assert!(remedy.is_none() || diagnosis.error.to_string().contains(region), "{}", diagnosis.error);
+            assert!(remedy.is_none() || diagnosis.message.contains(region), "{diagnosis}");
         }
     }
 }

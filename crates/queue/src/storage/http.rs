@@ -24,8 +24,8 @@ use object_store::client::{HttpClient, HttpErrorKind};
 use rand::seq::SliceRandom;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 
-use super::config::{Config, Trust};
-use super::error::StorageError;
+use super::config::{Config, Settings, Trust};
+use super::error::StoreError;
 
 /// Returns the client of a simulated store.
 #[cfg(test)]
@@ -38,7 +38,7 @@ fn simulated(config: &Config) -> Option<HttpClient> {
 }
 
 /// The HTTP client for the queue's requests.
-pub(super) fn client(config: &Config) -> Result<HttpClient, StorageError> {
+pub(super) fn client(config: &Config) -> Result<HttpClient, StoreError> {
     #[cfg(test)]
     if let Some(simulated) = simulated(config) {
         return Ok(simulated);
@@ -48,9 +48,9 @@ pub(super) fn client(config: &Config) -> Result<HttpClient, StorageError> {
 
 /// The HTTP client for notifications, whose answers have no end.
 pub(super) async fn stream_client(
-    config: Arc<Config>,
+    config: Arc<Settings>,
     read_timeout: Duration,
-) -> Result<HttpClient, StorageError> {
+) -> Result<HttpClient, StoreError> {
     #[cfg(test)]
     if let Some(simulated) = simulated(&config) {
         return Ok(simulated);
@@ -59,10 +59,10 @@ pub(super) async fn stream_client(
     // Reading the system's certificates takes many milliseconds, and messages may be under way.
     let builder = builder.tls_built_in_root_certs(!config.plain_http());
     let built = tokio::task::spawn_blocking(move || build(&config, builder)).await;
-    built.map_err(|error| StorageError::Other(error.to_string()))?
+    built.map_err(|error| StoreError::other(error.to_string()))?
 }
 
-fn build(config: &Config, builder: reqwest::ClientBuilder) -> Result<HttpClient, StorageError> {
+fn build(config: &Config, builder: reqwest::ClientBuilder) -> Result<HttpClient, StoreError> {
     let builder = builder
         .user_agent(concat!("s3mq/", env!("CARGO_PKG_VERSION")))
         .connect_timeout(config.connect_timeout())
@@ -81,7 +81,7 @@ fn build(config: &Config, builder: reqwest::ClientBuilder) -> Result<HttpClient,
     // `Config::resolve` has already checked that they can be read.
     let authorities = config.trust.authorities().unwrap_or_default();
     let builder = authorities.into_iter().fold(builder, reqwest::ClientBuilder::add_root_certificate);
-    let client = builder.build().map_err(|error| StorageError::Other(super::one_line(&error)))?;
+    let client = builder.build().map_err(|error| StoreError::other(super::one_line(&error)))?;
     Ok(HttpClient::new(client))
 }
 
@@ -97,7 +97,7 @@ impl Resolve for ShuffledAddresses {
     }
 }
 
-pub(super) fn for_sdk(config: &Config) -> Result<SharedHttpClient, StorageError> {
+pub(super) fn for_sdk(config: &Config) -> Result<SharedHttpClient, StoreError> {
     match config.trust {
         Trust::System => Ok(direct()),
         Trust::Also(_) | Trust::Anyone => Ok(Borrowed(client(config)?).into_shared()),

@@ -1,18 +1,16 @@
 //! Why the client and what is at the endpoint can't talk to each other.
 
 use std::error::Error;
-use std::fmt;
 
 use rustls::{CertificateError, InvalidMessage};
 
 use super::error_text::chain;
-use super::remedy::Remedy;
+use super::remedy::{Remedy, Wording};
 
 /// What TLS servers answer to plain HTTP, with no code for it: those written in Go, nginx, Apache.
 const WANTS_TLS: [&str; 3] =
     ["HTTP request to an HTTPS server", "HTTP request was sent to HTTPS port", "SSL-enabled server port"];
 
-/// It displays as what to do about it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mismatch {
     NoTls,
@@ -50,27 +48,26 @@ impl Mismatch {
         (status == 400 && WANTS_TLS.iter().any(|words| body.contains(words))).then_some(Self::NoPlainHttp)
     }
 
-    pub(super) fn remedy(self) -> Remedy {
-        if self == Self::UnknownIssuer { Remedy::TrustAuthority } else { Remedy::Endpoint }
-    }
-
-    /// The end of a message; empty without a mismatch.
-    pub(super) fn advice(mismatch: Option<Self>) -> String {
-        mismatch.map(|mismatch| format!("; {mismatch}")).unwrap_or_default()
-    }
-}
-
-impl fmt::Display for Mismatch {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
+    /// What to do about it.
+    pub(super) fn words(self, wording: Wording) -> &'static str {
+        match self {
             Self::NoTls => "no TLS is spoken there: is it http://?",
             Self::NoPlainHttp => "no plain HTTP is spoken there: is it https://?",
-            Self::UnknownIssuer => Remedy::TrustAuthority.words(),
+            Self::UnknownIssuer => Remedy::TrustAuthority.words(wording),
             Self::OtherHost => "its certificate is that of another host: is the endpoint right?",
             Self::NotForServers => {
                 "its certificate may be that of an authority; a server needs one that is signed by an authority"
             }
-        })
+        }
+    }
+
+    /// The end of a message; empty without a mismatch.
+    pub(super) fn advice(mismatch: Option<Self>, wording: Wording) -> String {
+        mismatch.map(|mismatch| format!("; {}", mismatch.words(wording))).unwrap_or_default()
+    }
+
+    pub(super) fn remedy(self) -> Remedy {
+        if self == Self::UnknownIssuer { Remedy::TrustAuthority } else { Remedy::Endpoint }
     }
 }
 

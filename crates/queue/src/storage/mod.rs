@@ -5,7 +5,6 @@
 
 mod admin;
 mod availability;
-mod causes;
 mod config;
 mod connection;
 mod counting;
@@ -48,10 +47,9 @@ use object_store::{ClientOptions, ObjectStore, RetryConfig};
 
 pub use admin::Admin;
 pub use availability::{Availability, AvailableTime, Outage, StoreStalls};
-pub(crate) use causes::Cause;
+pub(crate) use config::Settings;
 pub use config::{Addressing, Backend, Config, ConfigError, Credentials, Overrides, Trust};
-pub use error::StorageError;
-pub(crate) use error::{CHECK, Diagnosis};
+pub(crate) use error::{CHECK, Cause, StoreError};
 pub(crate) use hedge::Hedge;
 #[cfg(test)]
 pub(crate) use http::SIMULATED;
@@ -60,29 +58,32 @@ pub(crate) use notifications::Created;
 pub(crate) use observed_reads::{ObservedReads, ReadObserver};
 pub(crate) use outcome::RequestFailed;
 pub use outcome::one_line;
+pub use preflight::Needs;
 pub(crate) use preflight::PREFLIGHT;
 #[cfg(test)]
 pub(crate) use preflight::races_on;
-pub(crate) use preflight::what_is_left;
-pub use preflight::{Needs, if_match_creates, preflight, preflight_for};
+pub(crate) use preflight::{check_if_match, check_store, what_is_left};
 pub use purpose::Purpose;
 pub use requests::{RequestBreakdown, RequestRow, Requests};
 pub(crate) use retry::{Backoff, MAX_BACKOFF, counting_attempts, poll_options};
-pub use round_trips::{RoundTrip, Trip, advice_on_slow_gets, round_trips, round_trips_of};
+pub(crate) use round_trips::measure_round_trips;
+pub use round_trips::{RoundTrip, Trip, advice_on_slow_gets};
 pub use store_clock::StoreClock;
 pub use uploads::UploadSettings;
 pub(crate) use variables::Variables;
 
+pub use crate::compat::StorageError;
+pub use crate::compat::storage::{if_match_creates, preflight, preflight_for, round_trips, round_trips_of};
+
 /// A connection to one bucket: the two clients, and the counts of their requests. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Store {
-    config: Arc<Config>,
+    config: Arc<Settings>,
     variables: Arc<Variables>,
     objects: Arc<dyn ObjectStore>,
     retrying: RetryingStore,
     admin: Admin,
     state: Arc<ConnectionState>,
-    causes: Arc<causes::Causes>,
     hedges: bool,
     listens: bool,
 }
@@ -98,28 +99,25 @@ impl HttpConnector for Connected {
 }
 
 impl Store {
-    /// Builds the clients. Sends nothing to the store, but may ask the AWS default chain for credentials. Fails if no
-    /// credentials can be found, or if a client refuses the configuration.
-    pub async fn connect(config: Config) -> Result<Self, StorageError> {
-        Self::connect_with(config, Arc::default(), None).await
-    }
-
     /// Another connection to the same store, on which `reads` limits and observes the GETs of the queue's client.
-    pub(crate) async fn connect_observed(&self, reads: ObservedReads) -> Result<Self, StorageError> {
-        Self::connect_with(self.config().clone(), self.variables.clone(), Some(reads)).await
+    pub(crate) async fn connect_observed(&self, reads: ObservedReads) -> Result<Self, StoreError> {
+        Self::connect_with(Settings::clone(&self.config), self.variables.clone(), Some(reads)).await
     }
 
     pub(crate) async fn connect_with(
-        config: Config,
+        config: Settings,
         variables: Arc<Variables>,
         reads: Option<ObservedReads>,
-    ) -> Result<Self, StorageError> {
+    ) -> Result<Self, StoreError> {
         let state = Arc::new(ConnectionState::default());
         let keys = credentials::Keys::find(&config, variables.clone()).await?;
-        let mut client =
-            HttpClient::new(CountingService { inner: http::client(&config)?, state: state.clone() });
+        let mut client = HttpClient::new(CountingService {
+            inner: http::client(&config)?,
+            state: state.clone(),
+            wording: config.wording,
+        });
         if config.is_directory_bucket() {
-            client = express::SessionSigner::around(client, config.clone(), Arc::new(keys.clone()));
+            client = express::SessionSigner::around(client, config.config.clone(), Arc::new(keys.clone()));
             state.note_no_start_after();
         }
         let mut builder = AmazonS3Builder::new()
@@ -138,11 +136,11 @@ impl Store {
         if let Some(endpoint) = config.bucket_endpoint() {
             builder = builder.with_endpoint(endpoint);
         }
-        let uploads = UploadSettings::of(&variables).map_err(StorageError::Other)?;
+        let uploads = UploadSettings::of(&variables).map_err(StoreError::other)?;
         let objects = uploads
             .apply(builder)
             .and_then(AmazonS3Builder::build)
-            .map_err(StorageError::from_object_store)?;
+            .map_err(|error| StoreError::other(one_line(&error)))?;
 
         let timeouts = aws_sdk_s3::config::timeout::TimeoutConfig::builder()
             .connect_timeout(config.connect_timeout())
@@ -178,7 +176,6 @@ impl Store {
             has_succeeded: Arc::default(),
         };
         Ok(Self {
-            causes: Arc::default(),
             admin: Admin { client, config: config.clone(), objects: objects.clone() },
             retrying: objects.clone(),
             objects: Arc::new(objects),
@@ -209,6 +206,21 @@ impl Store {
     /// The configuration both clients were built from.
     pub fn config(&self) -> &Config {
         &self.config
+    }
+
+    /// The words that this connection's errors have for a remedy.
+    pub(crate) fn words(&self, remedy: remedy::Remedy) -> &'static str {
+        self.config.words(remedy)
+    }
+
+    /// The error for a failed request; `what` describes the request.
+    pub(crate) fn request_error(&self, what: &str, error: &object_store::Error) -> StoreError {
+        StoreError::from_request(&self.config, what, error)
+    }
+
+    /// The error for a failed request whose cause is known and won't go away by itself.
+    pub(crate) fn diagnosis(&self, error: &(dyn std::error::Error + 'static)) -> Option<StoreError> {
+        StoreError::from_answer(&self.config, &RequestFailed::among_causes(error)?.outcome)
     }
 
     /// The client that carries the queue's traffic; its paths are keys of the bucket.

@@ -8,7 +8,7 @@ use futures::{StreamExt, TryStreamExt, future, stream};
 use object_store::path::Path;
 use object_store::{Error, ObjectStore, ObjectStoreExt, PutMode, PutOptions, PutPayload, UpdateVersion};
 
-use super::error::StorageError;
+use super::error::{Cause, StoreError};
 use super::lake_path::Prefix;
 use super::{RequestFailed, Store};
 use crate::random;
@@ -39,29 +39,19 @@ pub enum Needs {
     Delete,
 }
 
-/// Checks with objects below `prefix` that the store does what the queue depends on. Reports each check that succeeds, and
-/// fails at the first one that doesn't. Returns whether the bucket is versioned: deleted objects then stay as old versions
-/// behind delete markers.
-pub async fn preflight(
-    store: &Store,
-    prefix: &Prefix,
-    report: impl FnMut(&'static str),
-) -> Result<bool, StorageError> {
-    preflight_for(Needs::Delete, store, prefix, report).await
-}
-
-/// Like [`preflight`], but it is no failure if the store denies what isn't needed.
-pub async fn preflight_for(
+/// Reports each check that succeeds, and returns whether the bucket is versioned. It is no failure if the store denies what
+/// isn't needed.
+pub(crate) async fn check_store(
     needs: Needs,
     store: &Store,
     prefix: &Prefix,
-    mut report: impl FnMut(&'static str),
-) -> Result<bool, StorageError> {
+    mut report: Box<dyn FnMut(&'static str) + Send>,
+) -> Result<bool, StoreError> {
     let started_ns = monotonic_ns();
     let is_late = || Duration::from_nanos(monotonic_ns() - started_ns) > store.config().retry_timeout;
-    while let Err(error) = store.admin().probe(prefix).await {
+    while let Err(error) = store.admin().diagnose(prefix).await {
         // Only temporary errors are retried. If the store can't be reached, its address may be wrong.
-        if !matches!(error, StorageError::Failing(_)) || is_late() {
+        if error.cause != Cause::Failing || is_late() {
             return Err(error);
         }
         tokio::time::sleep(PAUSE).await;
@@ -109,11 +99,11 @@ async fn try_out(
     raced: &[Path],
     first: &str,
     report: &mut impl FnMut(&'static str),
-) -> Result<bool, StorageError> {
+) -> Result<bool, StoreError> {
     let objects = store.objects().as_ref();
-    let fails = |how: &str| Err(StorageError::Other(format!("{} {how}", store.config().describe())));
+    let fails = |how: &str| Err(StoreError::other(format!("{} {how}", store.config().describe())));
     let refused = |what| move |error| refused(store, what, error);
-    let (key, others) = keys.split_first().ok_or_else(|| StorageError::Other("no key".to_owned()))?;
+    let (key, others) = keys.split_first().ok_or_else(|| StoreError::other("no key".to_owned()))?;
     let again = create(objects, key, "second".to_owned()).await;
     // Whatever the store answered, the content of the object decides.
     let kept = objects.get(key).await.map_err(refused("GET"))?;
@@ -220,14 +210,14 @@ pub(super) async fn cleaned_up(
     store: &Store,
     directory: &Prefix,
     deleted: object_store::Result<()>,
-) -> Result<(), StorageError> {
+) -> Result<(), StoreError> {
     let Err(error) = deleted else { return Ok(()) };
     let left = what_is_left(store, directory).await;
     Err(refused(store, &format!("DELETE ({left})"), error))
 }
 
-pub(super) fn refused(store: &Store, what: &str, error: Error) -> StorageError {
-    StorageError::of_request(store.config(), what, &error)
+pub(super) fn refused(store: &Store, what: &str, error: Error) -> StoreError {
+    store.request_error(what, &error)
 }
 
 /// Describes how many objects are left below `prefix`; without the number if listing them takes longer than [`STOP_GRACE`].
@@ -251,9 +241,8 @@ pub(super) async fn left_below(store: &Store, prefix: &Prefix) -> Option<String>
 /// How long it may take to clean up after a stop, or to count what is left.
 pub(super) const STOP_GRACE: Duration = Duration::from_secs(2);
 
-/// Whether a PUT with `If-Match` creates an object that isn't there, as on MinIO before September 2025. Deleting an object
-/// then doesn't keep its last writer from writing it again. Fails if the object can't be deleted again.
-pub async fn if_match_creates(store: &Store, prefix: &Prefix) -> Result<bool, StorageError> {
+/// Whether a PUT with `If-Match` creates an object that isn't there, as on MinIO before September 2025.
+pub(crate) async fn check_if_match(store: &Store, prefix: &Prefix) -> Result<bool, StoreError> {
     let directory = prefix.child(PREFLIGHT).child(&random::id().to_string());
     let key = directory.join("missing");
     let version = UpdateVersion { e_tag: Some(format!("\"{}\"", random::id().simple())), version: None };

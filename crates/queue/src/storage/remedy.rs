@@ -1,7 +1,6 @@
 //! The settings that errors point to, and the words by which they do.
 
 use std::fmt;
-use std::sync::OnceLock;
 
 /// No endpoint is configured.
 pub const ENDPOINT: &str = "configure an endpoint";
@@ -64,20 +63,16 @@ pub enum Remedy {
     KeepUnacknowledged,
 }
 
-/// A program's own words for a remedy; `None` leaves the library's.
-type Wording = fn(Remedy) -> Option<&'static str>;
-
-static WORDING: OnceLock<Wording> = OnceLock::new();
+/// A program's own words for a remedy, such as the name of a flag; `None` leaves the library's.
+pub(crate) type Wording = fn(Remedy) -> Option<&'static str>;
 
 impl Remedy {
-    /// Has the errors of this process name the program's own settings, such as its command-line options. An error is worded
-    /// when it arises, so call this first. Only the first call counts.
-    pub fn set_wording(wording: fn(Remedy) -> Option<&'static str>) {
-        let _ = WORDING.set(wording);
+    pub(crate) fn words(self, wording: Wording) -> &'static str {
+        wording(self).unwrap_or_else(|| self.default_words())
     }
 
-    pub(crate) fn words(self) -> &'static str {
-        WORDING.get().and_then(|wording| wording(self)).unwrap_or(match self {
+    pub(crate) fn library_words(self) -> &'static str {
+        match self {
             Self::Endpoint => ENDPOINT,
             Self::Bucket => BUCKET,
             Self::AwsBackend => AWS_BACKEND,
@@ -96,12 +91,12 @@ impl Remedy {
             Self::ClearAppendOnly => "clear_append_only changes that",
             Self::OtherPrefix => "use another prefix",
             Self::KeepUnacknowledged => "keep_unacknowledged keeps them",
-        })
+        }
     }
 }
 
 impl fmt::Display for Remedy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.words())
+        f.write_str(self.default_words())
     }
 }

@@ -31,7 +31,7 @@ use s3mq_clock::monotonic_ns;
 pub(crate) use self::absence::poll_options;
 use self::listing::listing;
 use super::availability::{Availability, AvailableTime, WARN_AFTER};
-use super::config::Config;
+use super::config::Settings;
 use super::connection::ConnectionState;
 use super::mismatch::Mismatch;
 use super::observed_reads::{ObservedReads, Whole};
@@ -88,7 +88,7 @@ pub(super) struct RetryingStore {
     /// The same store, for listing it page by page.
     pub(super) pages: Arc<AmazonS3>,
     pub(super) state: Arc<ConnectionState>,
-    pub(super) config: Arc<Config>,
+    pub(super) config: Arc<Settings>,
     pub(super) reads: Option<ObservedReads>,
     /// The file name of objects that are reported as not found, in any directory.
     pub(super) hidden: Option<&'static str>,
@@ -182,8 +182,11 @@ impl RetryingStore {
                 let is_no_answer = is_retryable || last.is_of_kms() || last.is_foreign_404();
                 Some(Err(wrapped(error, is_no_answer, |error| {
                     let is_timed_out = is_timeout(error);
-                    let advice =
-                        if is_timed_out { self.timeout_advice() } else { Mismatch::advice(last.mismatch) };
+                    let advice = if is_timed_out {
+                        self.timeout_advice()
+                    } else {
+                        Mismatch::advice(last.mismatch, self.config.wording)
+                    };
                     // The client reports every 409 as an object that exists.
                     let detail = match (last.status, last.is_temporary()) {
                         (Some(status), true) => format!("the store answers {status}, {}", last.said()),
@@ -229,8 +232,8 @@ impl RetryingStore {
             [self.config.request_timeout, self.config.retry_timeout].map(|limit| limit.as_secs_f64());
         format!(
             "; an attempt may take {one} s {}, and all of a request together {all} s {}",
-            Remedy::RequestTimeout,
-            Remedy::RetryTimeout
+            self.config.words(Remedy::RequestTimeout),
+            self.config.words(Remedy::RetryTimeout)
         )
     }
 }

@@ -8,7 +8,7 @@ use object_store::{Error, ObjectStore, ObjectStoreExt, PutPayload};
 use tokio::sync::mpsc;
 
 use super::preflight::{PREFLIGHT, STOP_GRACE, cleaned_up, create, left_below, refused};
-use super::{Created, Prefix, StorageError, Store};
+use super::{Created, Prefix, Store, StoreError};
 use crate::random;
 use s3mq_clock::{Timer, monotonic_ns};
 
@@ -88,29 +88,15 @@ pub fn advice_on_slow_gets(get_us: u64, put_us: u64) -> Option<&'static str> {
     )
 }
 
-/// Measures `count` round trips of each request the queue makes, one after the other over warm connections, with bodies of
-/// `body_bytes` (the conditional PUT's is a single byte). Returns `None` if `stop` completes first. Deletes what it wrote.
-/// Fails if the store refuses any of the requests.
-pub async fn round_trips(
-    store: &Store,
-    prefix: &Prefix,
-    count: usize,
-    body_bytes: usize,
-    stop: impl Future<Output = ()>,
-) -> Result<Option<Vec<RoundTrip>>, StorageError> {
-    let trips = [Trip::Put, Trip::ConditionalPut, Trip::Get, Trip::AbsentGet, Trip::List];
-    round_trips_of(&trips, store, prefix, count, body_bytes, stop).await
-}
-
-/// Like [`round_trips`], for these trips.
-pub async fn round_trips_of(
+/// Deletes what it wrote. Returns `None` if `stop` completes first.
+pub(crate) async fn measure_round_trips(
     trips: &[Trip],
     store: &Store,
     prefix: &Prefix,
     count: usize,
     body_bytes: usize,
     stop: impl Future<Output = ()>,
-) -> Result<Option<Vec<RoundTrip>>, StorageError> {
+) -> Result<Option<Vec<RoundTrip>>, StoreError> {
     let directory = prefix.child(PREFLIGHT).child(&random::id().to_string());
     let stop = stop.shared();
     let given_up = async {
@@ -147,7 +133,7 @@ async fn measure(
     count: usize,
     body_bytes: usize,
     stop: impl Future<Output = ()> + Clone,
-) -> Result<Option<Vec<RoundTrip>>, StorageError> {
+) -> Result<Option<Vec<RoundTrip>>, StoreError> {
     let objects = store.objects().as_ref();
     let key = |kind: &str, i: usize| directory.join(&format!("{kind}-{i}"));
     let body = PutPayload::from(vec![b'x'; body_bytes]);

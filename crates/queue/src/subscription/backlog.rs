@@ -17,7 +17,7 @@ use crate::consume::position::Position;
 use crate::consume::received::ReceivedBatch;
 use crate::data::columns::Layout;
 use crate::data::parquet_file;
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::entries::{Entries, latest_version};
 use crate::log::entry::Add;
 use crate::log::lake::Lake;
@@ -65,7 +65,7 @@ impl Backlog {
         lake: &Lake,
         subscription_type: SubscriptionType,
         cursors: &BTreeMap<Slot, Cursor>,
-    ) -> Result<Counted, QueueError> {
+    ) -> Result<Counted, CoreError> {
         let mark = cursors.values().map(Cursor::mark_delete).min().unwrap_or_default();
         // A LIST of a long log is slow.
         let known = match lake.read_entry(mark.version.saturating_sub(1)).await? {
@@ -99,7 +99,7 @@ impl Backlog {
         Ok(counted)
     }
 
-    async fn count_unread(&mut self, lake: &Lake, versions: Range<u64>) -> Result<u64, QueueError> {
+    async fn count_unread(&mut self, lake: &Lake, versions: Range<u64>) -> Result<u64, CoreError> {
         let reader = Reader::new(lake, false, None);
         let (before, messages) = self.unread.clone();
         let passed = before.start..versions.start;
@@ -172,7 +172,7 @@ impl Reader {
         Self { lake: lake.clone(), with_slots, snapshot, layout: Arc::default(), room }
     }
 
-    async fn sum_by_checkpoints(&self, versions: Range<u64>) -> Result<u64, QueueError> {
+    async fn sum_by_checkpoints(&self, versions: Range<u64>) -> Result<u64, CoreError> {
         let Some(Totals { versions: covered, messages }) = between_checkpoints(&self.lake, &versions).await?
         else {
             return Ok(self.sum(versions).await?.0);
@@ -187,7 +187,7 @@ impl Reader {
     }
 
     /// The messages in these versions, and whether the log has all of them.
-    async fn sum(&self, versions: Range<u64>) -> Result<(u64, bool), QueueError> {
+    async fn sum(&self, versions: Range<u64>) -> Result<(u64, bool), CoreError> {
         let (mut messages, mut missing) = (0, versions.end.saturating_sub(versions.start));
         let add = |_, files: Vec<File>| {
             messages += files.iter().map(|file| file.messages).sum::<u64>();
@@ -198,9 +198,9 @@ impl Reader {
     }
 
     /// Calls `each` with the files of those of these versions that the log has.
-    async fn read(&self, versions: Vec<u64>, mut each: impl FnMut(u64, Vec<File>)) -> Result<(), QueueError> {
+    async fn read(&self, versions: Vec<u64>, mut each: impl FnMut(u64, Vec<File>)) -> Result<(), CoreError> {
         let entries = stream::try_unfold(Entries::new(&self.lake, versions), |mut entries| async move {
-            Ok::<_, QueueError>(entries.next().await?.map(|read| (read, entries)))
+            Ok::<_, CoreError>(entries.next().await?.map(|read| (read, entries)))
         });
         let reader = self.clone();
         let files = entries.map_ok(move |read| {
@@ -217,7 +217,7 @@ impl Reader {
         Ok(())
     }
 
-    async fn files(self, version: u64, adds: Vec<Add>) -> Result<Vec<File>, QueueError> {
+    async fn files(self, version: u64, adds: Vec<Add>) -> Result<Vec<File>, CoreError> {
         let (start, adds) = match self.snapshot == Some(version) {
             true => (Position::of_snapshot(version), live_files(&self.lake, version).await?),
             false => (Position::of_version(version), adds),
@@ -228,7 +228,7 @@ impl Reader {
         files.buffered(FILES_AT_ONCE).boxed().try_collect().await
     }
 
-    async fn file(self, first: Position, add: Add) -> Result<File, QueueError> {
+    async fn file(self, first: Position, add: Add) -> Result<File, CoreError> {
         // In a file of ours, each row is a message.
         if let Some(origin) = add.origin.filter(|_| !self.with_slots) {
             return Ok(File { first, messages: origin.rows, slots: None });

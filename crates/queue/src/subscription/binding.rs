@@ -1,11 +1,10 @@
 //! Checks a subscription's saved positions against the table before they are used. The state may have outlived its table: a
 //! holder's renewal brings a deleted object back on stores that accept `If-Match` for a missing key.
 
-use super::SubscriptionError;
 use super::directory::{cursor_object, take_from_members};
 use super::state::State;
 use crate::consume::consumer::Start;
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::lease::Record;
 use crate::log::entries::Entries;
 use crate::log::lake::Lake;
@@ -17,17 +16,13 @@ use crate::table::open::{Opened, open};
 const MAX_SKEW_MS: i64 = 900_000;
 
 /// Opens the table, which binds `lake` to it; `None` if there is none yet.
-pub(super) async fn open_if_there(lake: &Lake) -> Result<Option<Opened>, QueueError> {
+pub(super) async fn open_if_there(lake: &Lake) -> Result<Option<Opened>, CoreError> {
     if lake.oldest_version().await?.is_none() { Ok(None) } else { open(lake).await.map(Some) }
 }
 
 /// Binds `lake` to its table, and deletes the subscription if it is that of an earlier table. Fails if its position, or
 /// `start` for a new one, is beyond the log: the messages up to there would be skipped.
-pub(super) async fn bind(
-    lake: &Lake,
-    name: &SubscriptionName,
-    start: Start,
-) -> Result<(), SubscriptionError> {
+pub(super) async fn bind(lake: &Lake, name: &SubscriptionName, start: Start) -> Result<(), CoreError> {
     let cursor = cursor_object(lake, name);
     loop {
         // Before the table, so that the log has at least what the cursor has passed.
@@ -36,7 +31,7 @@ pub(super) async fn bind(
             take_from_members(lake, name, &mut record.state).await?;
         }
         let table = open_if_there(lake).await?;
-        let position = match (saved, start) {
+        let (position, is_asked_for) = match (saved, start) {
             (Some((mut record, version)), _)
                 if is_stale(lake, name, &record.state, table.as_ref()).await? =>
             {
@@ -48,9 +43,11 @@ pub(super) async fn bind(
                 cursor.expel(record, version).await?;
                 continue;
             }
-            (Some((Record { state, .. }, _)), _) if !state.slots.is_empty() => state.read_until().version,
-            (_, Start::Version(version)) => version,
-            _ => 0,
+            (Some((Record { state, .. }, _)), _) if !state.slots.is_empty() => {
+                (state.read_until().version, false)
+            }
+            (_, Start::Version(version)) => (version, true),
+            _ => (0, false),
         };
         let next = table.map_or(0, |table| table.version + 1);
         if position > next.max(1) {
@@ -58,7 +55,10 @@ pub(super) async fn bind(
                 "the subscription `{name}` would be at version {position}, and the next version is {next}; start it at \
                  an earlier one, or move it there"
             );
-            return Err(lake.cannot("consume", problem).into());
+            return Err(match is_asked_for {
+                true => CoreError::OutsideLog { action: "consume", place: lake.describe(), detail: problem },
+                false => lake.cannot("consume", problem),
+            });
         }
         return Ok(());
     }
@@ -70,7 +70,7 @@ pub(super) async fn is_stale(
     name: &SubscriptionName,
     state: &State,
     table: Option<&Opened>,
-) -> Result<bool, QueueError> {
+) -> Result<bool, CoreError> {
     let Some(table) = table else { return Ok(state.table.is_some() || state.read_until().version > 1) };
     if let Some(id) = &state.table {
         if *id == table.metadata.id {

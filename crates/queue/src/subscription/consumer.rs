@@ -11,6 +11,7 @@ use futures::FutureExt;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
+use super::Delivery;
 use super::attempts::CloseReason;
 use super::blocked::{Blocked, Blocker};
 use super::changes::Changes;
@@ -21,12 +22,10 @@ use super::messages::Messages;
 use super::slots::{Slot, slots_by_key};
 use super::table_reader::{Read, TableReader};
 use super::turns::Turns;
-use super::{Delivery, SubscriptionError};
 use crate::consume::consumer::Followed;
 use crate::consume::position::Position;
 use crate::consume::received::{LostFile, Received, ReceivedBatch};
-use crate::error::QueueError;
-use crate::lease::LeaseError;
+use crate::error::CoreError;
 use crate::log::entry::EndOfStream;
 
 /// What was read and not dispatched yet, in table order.
@@ -40,10 +39,9 @@ enum Waiting {
     Version(u64),
 }
 
-/// A consumer of a subscription. [`Subscription::close`] gives the subscription back; dropping it is like a crash: others
-/// take over when its lease has ended.
+/// A consumer of a subscription.
 #[derive(Debug)]
-pub struct Subscription {
+pub(crate) struct Subscription {
     pub(super) shared: Arc<SubscriptionHandle>,
     table: TableReader,
     waiting: VecDeque<Waiting>,
@@ -55,9 +53,9 @@ pub struct Subscription {
     queue: VecDeque<Messages>,
     dead_letters: Arc<tokio::sync::Mutex<DeadLetters>>,
     /// Adds `dead`. As a task, it also finishes for a caller whose timeout is shorter than a commit.
-    adding: JoinSet<Result<(), QueueError>>,
+    adding: JoinSet<Result<(), CoreError>>,
     /// Saves the deliveries that were counted last, as a task for the same reason.
-    saving: JoinSet<Result<(), LeaseError>>,
+    saving: JoinSet<Result<(), CoreError>>,
     /// Whether the last delivery was a message's last attempt, which the next must not share a handler with.
     follows_last_attempt: bool,
     /// Since when an isolated delivery has been waiting for handlers that have other messages.
@@ -86,28 +84,20 @@ const LONGEST_ISOLATION: Duration = Duration::from_secs(300);
 const LONGEST_WAIT: Duration = Duration::from_millis(200);
 
 impl Subscription {
-    /// What the handlers share. It stays usable after [`Subscription::dispatch`].
-    pub fn handle(&self) -> Arc<SubscriptionHandle> {
+    /// What the handlers share.
+    pub(crate) fn handle(&self) -> Arc<SubscriptionHandle> {
         self.shared.clone()
     }
 
-    /// Waits for the next messages, and returns at most `max`. Redeliveries come before new messages, and take turns with
-    /// them after a second. Cancel safe.
-    ///
-    /// # Errors
-    /// When the queue fails, or another consumer has taken over. Nothing is delivered after that.
-    pub async fn receive(&mut self, max: usize) -> Result<Delivery, SubscriptionError> {
+    /// Waits for the next messages, and returns at most `max`. Cancel safe.
+    pub(crate) async fn receive(&mut self, max: usize) -> Result<Delivery, CoreError> {
         self.receive_ahead(max, max).await
     }
 
     /// The same, but dispatches up to `ahead` messages at a time, which looks at all slots once for all of them. Each is
     /// still delivered, and counted, only when it is returned. With `max_redeliveries` nothing is dispatched ahead, since
     /// deliveries may be counted then.
-    pub(crate) async fn receive_ahead(
-        &mut self,
-        max: usize,
-        ahead: usize,
-    ) -> Result<Delivery, SubscriptionError> {
+    pub(crate) async fn receive_ahead(&mut self, max: usize, ahead: usize) -> Result<Delivery, CoreError> {
         let shared = self.shared.clone();
         let ahead = if shared.options.max_redeliveries.is_none() { ahead } else { max };
         loop {
@@ -130,7 +120,7 @@ impl Subscription {
     }
 
     /// The next messages for any handler, at most `max`. Cancel safe.
-    pub(super) async fn next_delivery(&mut self, max: usize) -> Result<Delivery, SubscriptionError> {
+    pub(super) async fn next_delivery(&mut self, max: usize) -> Result<Delivery, CoreError> {
         let (shared, max) = (self.shared.clone(), max.min(self.shared.options.max_entries));
         loop {
             shared.wait_for_lease().await?;
@@ -172,7 +162,7 @@ impl Subscription {
     }
 
     /// Whether new messages can be delivered without waiting.
-    fn look_for_new_messages(&mut self) -> Result<bool, SubscriptionError> {
+    fn look_for_new_messages(&mut self) -> Result<bool, CoreError> {
         while !self.is_full
             && !self.waiting.iter().any(|next| matches!(next, Waiting::Messages(_)))
             && let Some(read) = self.table.next().now_or_never()
@@ -207,7 +197,7 @@ impl Subscription {
     }
 
     /// Waits until there may be something to deliver, and notes why.
-    async fn wait(&mut self) -> Result<(), SubscriptionError> {
+    async fn wait(&mut self) -> Result<(), CoreError> {
         let (shared, since) = (self.shared.clone(), Instant::now());
         let next_redelivery = shared.slots.lock().next_redelivery();
         let until = next_redelivery.into_iter().chain([since + LONGEST_WAIT]).min().unwrap_or(since);
@@ -234,7 +224,7 @@ impl Subscription {
     /// Deliveries are saved together with acknowledgements, so the last ones before a crash are missing. Therefore, with
     /// `max_redeliveries`, the next consumer counts and saves its deliveries of suspected messages (`Slots::is_suspected`)
     /// before it makes them. `attempts` says which come together.
-    async fn prepare(&mut self) -> Result<Option<Messages>, SubscriptionError> {
+    async fn prepare(&mut self) -> Result<Option<Messages>, CoreError> {
         let shared = self.shared.clone();
         if !self.dead.is_empty() {
             self.add_dead_letters().await?;
@@ -273,7 +263,7 @@ impl Subscription {
             self.saving.spawn(async move { shared.lease.flush().await });
         }
         while let Some(saved) = self.saving.join_next().await {
-            saved.map_err(QueueError::from)??;
+            saved.map_err(CoreError::from)??;
         }
         self.follows_last_attempt = is_last_attempt;
         Ok(self.chosen.pop_front())
@@ -316,7 +306,7 @@ impl Subscription {
         self.dead.iter().for_each(|run| slots.hold(run));
     }
 
-    async fn add_dead_letters(&mut self) -> Result<(), SubscriptionError> {
+    async fn add_dead_letters(&mut self) -> Result<(), CoreError> {
         // Slots of a shared subscription also move without a crash, and are then read again.
         let may_be_there = self.shared.options.subscription_type.has_members() || {
             let slots = self.shared.slots.lock();
@@ -327,7 +317,7 @@ impl Subscription {
             self.adding.spawn(async move { table.lock().await.add(&dead, may_be_there).await });
         }
         while let Some(added) = self.adding.join_next().await {
-            added.map_err(QueueError::from)??;
+            added.map_err(CoreError::from)??;
         }
         for messages in std::mem::take(&mut self.dead) {
             self.shared.activity.lock().dead_lettered += messages.len() as u64;
@@ -391,7 +381,7 @@ impl Subscription {
     }
 
     /// Queues what was read.
-    fn take(&mut self, read: Read) -> Result<(), QueueError> {
+    fn take(&mut self, read: Read) -> Result<(), CoreError> {
         let waiting = match read {
             Read::Opened(latest) => {
                 self.shared.slots.lock().opened(latest);
@@ -409,7 +399,7 @@ impl Subscription {
     }
 
     /// Queues the messages of a batch that are for this consumer and still to be dispatched.
-    fn take_batch(&mut self, batch: ReceivedBatch) -> Result<(), QueueError> {
+    fn take_batch(&mut self, batch: ReceivedBatch) -> Result<(), CoreError> {
         let mut slots = self.shared.slots.lock();
         let generation = slots.generation();
         if let Some(slot) = self.shared.options.subscription_type.slot_of_file(batch.position) {
@@ -433,7 +423,7 @@ impl Subscription {
         let numbers = by_key.iter().enumerate().filter_map(|of| Some((of.0 as u32, redeliveries(of)?)));
         let (numbers, redeliveries): (Vec<_>, Vec<_>) = numbers.unzip();
         let of_own: Vec<_> = numbers.iter().map(|number| by_key[*number as usize]).collect();
-        let own = batch.select(numbers).map_err(QueueError::Batch)?;
+        let own = batch.select(numbers).map_err(CoreError::Batch)?;
         let mut rest = Messages::of_slots(own, &of_own, generation);
         if !are_new {
             slots.read_again(&all_places, &rest);
@@ -446,16 +436,12 @@ impl Subscription {
         Ok(())
     }
 
-    /// Saves all acknowledgements, whatever has failed before, and gives the subscription back. Other consumers get what
-    /// isn't acknowledged.
-    ///
-    /// # Errors
-    /// As [`SubscriptionHandle::flush`], and if dead letters can't be added.
-    pub async fn close(self) -> Result<(), SubscriptionError> {
+    /// Saves all acknowledgements, whatever has failed before, and gives the subscription back.
+    pub(crate) async fn close(self) -> Result<(), CoreError> {
         self.close_with(CloseReason::Finished).await
     }
 
-    pub(crate) async fn close_with(mut self, reason: CloseReason) -> Result<(), SubscriptionError> {
+    pub(crate) async fn close_with(mut self, reason: CloseReason) -> Result<(), CoreError> {
         self.pass_the_end_of_the_version();
         let shared = self.shared.clone();
         let writes = async {
@@ -474,7 +460,7 @@ impl Subscription {
         shared.lease.last_writes(writes).await
     }
 
-    async fn add_last_dead_letters(&mut self) -> Result<(), SubscriptionError> {
+    async fn add_last_dead_letters(&mut self) -> Result<(), CoreError> {
         // Only with this limit would the next consumer give them another attempt, not knowing that they failed alone.
         let refused = match self.options.max_redeliveries {
             Some(0) => self.shared.slots.lock().refused().collect(),
@@ -484,7 +470,7 @@ impl Subscription {
             return Ok(());
         }
         // First, since the table of dead letters may be what fails or hangs.
-        self.flush().await?;
+        self.save().await?;
         for dead in [std::mem::take(&mut self.dead), refused].into_iter().filter(|dead| !dead.is_empty()) {
             self.dead = dead;
             // The first error may be that of a call that was cancelled long ago.
@@ -521,10 +507,7 @@ impl Subscription {
     }
 
     /// Like [`Subscription::close`], for a consumer that has seen all streams end: the next one counts ends from 0.
-    ///
-    /// # Errors
-    /// As [`SubscriptionHandle::flush`].
-    pub async fn finish(self) -> Result<(), SubscriptionError> {
+    pub(crate) async fn finish(self) -> Result<(), CoreError> {
         self.shared.slots.lock().ended.is_counted = true;
         self.close().await
     }

@@ -13,7 +13,7 @@ use super::messages::Messages;
 use crate::consume::position::Position;
 use crate::data::columns::{DATA, KEY, PRODUCER, SEQ};
 use crate::data::parquet_file::{CREATED_BY, checksum};
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::entry::Txn;
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
@@ -49,7 +49,7 @@ pub(super) struct DeadLetters {
 }
 
 impl DeadLetters {
-    pub(super) fn new(lake: &Lake, subscription: &SubscriptionName) -> Result<Self, QueueError> {
+    pub(super) fn new(lake: &Lake, subscription: &SubscriptionName) -> Result<Self, CoreError> {
         let place = format!("{}-dead-letter", lake.prefix());
         let place = place.parse().map_err(|problem| lake.cannot("open", problem))?;
         let (origin, lake) = (lake.clone(), Lake::new(lake.store(), place)?.bound());
@@ -60,11 +60,11 @@ impl DeadLetters {
     }
 
     /// Adds messages in one commit, each once. `may_be_there` says whether some of them may have been added already.
-    pub(super) async fn add(&mut self, dead: &[Messages], may_be_there: bool) -> Result<(), QueueError> {
+    pub(super) async fn add(&mut self, dead: &[Messages], may_be_there: bool) -> Result<(), CoreError> {
         // The messages are acknowledged next, so they must not go into a log that was deleted.
         if let Some(table) = &mut self.opened {
             match table.check_table().await {
-                Err(QueueError::MadeAnew { .. }) => *self = Self::new(&self.origin, &self.subscription)?,
+                Err(CoreError::MadeAnew { .. }) => *self = Self::new(&self.origin, &self.subscription)?,
                 checked => checked?,
             }
         }
@@ -90,7 +90,7 @@ impl DeadLetters {
                     each.filter(|(_, app_id)| !found.contains_key(app_id)).map(|(one, _)| one).collect();
             }
             if !missing.is_empty() {
-                let file = self.encode(&missing).map_err(QueueError::Batch)?;
+                let file = self.encode(&missing).map_err(CoreError::Batch)?;
                 let (path, size) = (format!("part-{}.parquet", random::id()), file.len() as u64);
                 self.lake.write_file(&path, file).await?;
                 let rows = missing.iter().map(|messages| messages.len() as u64).sum();
@@ -101,7 +101,7 @@ impl DeadLetters {
                         self.checkpoints.committed(version);
                     }
                     // A consumer that has lost the subscription without knowing it has added some of them.
-                    Err(QueueError::TxnConflict { .. }) => {
+                    Err(CoreError::TxnConflict { .. }) => {
                         may_be_there = true;
                         continue;
                     }

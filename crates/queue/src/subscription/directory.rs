@@ -10,16 +10,16 @@ use object_store::ObjectStore;
 use object_store::path::Path;
 use uuid::Uuid;
 
-use super::SubscriptionError;
 use super::binding::is_stale;
 use super::state::State;
 use crate::consume::position::Position;
-use crate::error::QueueError;
-use crate::lease::{LeaseError, LeaseObject};
+use crate::error::CoreError;
+use crate::lease::LeaseObject;
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::{
     CURSOR, DIRECTORY, MEMBERS, SubscriptionName, is_of_subscription, member_of,
 };
+use crate::storage::StoreError;
 use crate::table::open::Opened;
 
 /// A registration has the form of a member that has left, so that earlier releases know it as ours. Their
@@ -46,7 +46,7 @@ pub(super) fn change_marker(lake: &Lake, name: &SubscriptionName) -> LeaseObject
 }
 
 /// Writes the registration of a subscription, unless it has one.
-pub(super) async fn register(lake: &Lake, name: &SubscriptionName) -> Result<(), LeaseError> {
+pub(super) async fn register(lake: &Lake, name: &SubscriptionName) -> Result<(), CoreError> {
     member_object(lake, name, REGISTRATION).read_or_fence(State::default()).await.map(drop)
 }
 
@@ -55,7 +55,7 @@ async fn keys(lake: &Lake, directory: &Path) -> object_store::Result<Vec<Path>> 
 }
 
 /// The names that one listing shows, each with whether it is registered.
-async fn listed_names(lake: &Lake) -> Result<BTreeMap<SubscriptionName, bool>, QueueError> {
+async fn listed_names(lake: &Lake) -> Result<BTreeMap<SubscriptionName, bool>, CoreError> {
     let keys = keys(lake, &lake.prefix().join(&format!("_s3mq/{DIRECTORY}"))).await;
     let keys = keys
         .map_err(|error| lake.failed(format!("LIST of the subscriptions of {}", lake.describe()), &error))?;
@@ -73,21 +73,18 @@ async fn listed_names(lake: &Lake) -> Result<BTreeMap<SubscriptionName, bool>, Q
 }
 
 /// Lists the subscriptions of a table.
-///
-/// # Errors
-/// When there is neither a subscription nor a table, or the store fails.
-pub async fn list_subscriptions(lake: &Lake) -> Result<Vec<SubscriptionName>, SubscriptionError> {
+pub(crate) async fn list_subscriptions(lake: &Lake) -> Result<Vec<SubscriptionName>, CoreError> {
     let mut names = Vec::new();
     for name in listed_names(lake).await?.into_keys() {
         let cursor = cursor_object(lake, &name).read().await;
-        if matches!(cursor, Err(LeaseError::Foreign(_)))
+        if matches!(cursor, Err(CoreError::LeaseForeign(_)))
             || cursor?.is_some_and(|(cursor, _)| !cursor.state.is_deleted)
         {
             names.push(name);
         }
     }
     if names.is_empty() && lake.oldest_version().await?.is_none() {
-        return Err(lake.cannot("open", "it doesn't exist".to_owned()).into());
+        return Err(CoreError::NoTable(lake.describe()));
     }
     Ok(names)
 }
@@ -97,7 +94,7 @@ pub async fn list_subscriptions(lake: &Lake) -> Result<Vec<SubscriptionName>, Su
 pub(crate) async fn slowest_subscription(
     lake: &Lake,
     table: &Opened,
-) -> Result<Option<(Position, SubscriptionName)>, QueueError> {
+) -> Result<Option<(Position, SubscriptionName)>, CoreError> {
     let (mut names, mut agreeing) = (listed_names(lake).await?, 0);
     while agreeing < AGREEING_LISTINGS {
         tokio::time::sleep(BETWEEN_LISTINGS).await;
@@ -107,7 +104,7 @@ pub(crate) async fn slowest_subscription(
         }
         agreeing = if names.len() == known { agreeing + 1 } else { 0 };
     }
-    let failed = |error: LeaseError| lake.cannot("maintain", error.to_string());
+    let failed = |error: CoreError| lake.cannot("maintain", error.to_string());
     let mut marks = Vec::new();
     for (name, is_registered) in names {
         let object = cursor_object(lake, &name);
@@ -135,12 +132,12 @@ pub(crate) async fn slowest_subscription(
 /// The mark-delete position of each subscription that one listing shows. Unlike [`slowest_subscription`], it writes nothing.
 pub(crate) async fn mark_delete_positions(
     lake: &Lake,
-) -> Result<Vec<(SubscriptionName, Position)>, SubscriptionError> {
+) -> Result<Vec<(SubscriptionName, Position)>, CoreError> {
     let mut marks = Vec::new();
     for name in listed_names(lake).await?.into_keys() {
         match read(lake, &name).await {
             Ok((state, ..)) if !state.slots.is_empty() => marks.push((name, state.mark_delete())),
-            Ok(_) | Err(SubscriptionError::Missing { .. }) => {}
+            Ok(_) | Err(CoreError::Missing { .. }) => {}
             Err(error) => return Err(error),
         }
     }
@@ -151,10 +148,10 @@ pub(crate) async fn mark_delete_positions(
 pub(super) async fn read(
     lake: &Lake,
     name: &SubscriptionName,
-) -> Result<(State, Option<String>, usize), SubscriptionError> {
+) -> Result<(State, Option<String>, usize), CoreError> {
     let cursor = cursor_object(lake, name).read().await?;
     let Some((cursor, _)) = cursor.filter(|(cursor, _)| !cursor.state.is_deleted) else {
-        return Err(SubscriptionError::Missing { name: name.clone(), place: lake.describe() });
+        return Err(CoreError::Missing { name: name.clone(), place: lake.describe() });
     };
     let (mut state, holder) = (cursor.state, cursor.holder);
     let consumers = take_from_members(lake, name, &mut state).await?.unwrap_or(usize::from(holder.is_some()));
@@ -167,7 +164,7 @@ pub(super) async fn take_from_members(
     lake: &Lake,
     name: &SubscriptionName,
     state: &mut State,
-) -> Result<Option<usize>, LeaseError> {
+) -> Result<Option<usize>, CoreError> {
     if !state.subscription_type.has_members() {
         return Ok(None);
     }
@@ -187,10 +184,15 @@ pub(super) async fn member_ids(
     lake: &Lake,
     name: &SubscriptionName,
     assignment: &State,
-) -> Result<BTreeSet<Uuid>, LeaseError> {
+) -> Result<BTreeSet<Uuid>, CoreError> {
     let key = name.object_key(lake, MEMBERS);
-    let keys = keys(lake, &key).await.inspect_err(|error| lake.store().note_cause(&key, error));
-    let keys = keys.map_err(|error| LeaseError::Store { key, detail: format!("LIST failed: {error}") })?;
+    let keys = keys(lake, &key).await.map_err(|error| {
+        let error = StoreError {
+            message: format!("LIST failed: {error}"),
+            ..lake.store().request_error("LIST", &error)
+        };
+        CoreError::LeaseStore { key, error }
+    })?;
     let listed = keys.iter().filter_map(|key| member_of(&format!("{MEMBERS}/{}", key.filename()?)));
     Ok(listed.filter(|id| ![REGISTRATION, CHANGE_MARKER].contains(id)).chain(assignment.members()).collect())
 }

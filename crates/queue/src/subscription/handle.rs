@@ -14,9 +14,10 @@ use tokio::time::{Instant, sleep};
 use super::attempts::Failure;
 use super::messages::Messages;
 use super::slots::Slots;
-use super::{SubscriptionError, SubscriptionOptions, directory};
+use super::{SubscriptionOptions, directory};
 use crate::consume::position::Position;
-use crate::lease::{Lease, LeaseError};
+use crate::error::CoreError;
+use crate::lease::Lease;
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
 use crate::storage::Cause;
@@ -83,7 +84,7 @@ impl Activity {
     }
 }
 
-/// What a consumer and its handlers share. [`super::Subscription`] and [`super::Receiver`] dereference to it.
+/// What a consumer and its handlers share. [`crate::Subscription`] and [`crate::Receiver`] dereference to it.
 #[derive(Debug)]
 pub struct SubscriptionHandle {
     pub(super) name: SubscriptionName,
@@ -92,7 +93,7 @@ pub struct SubscriptionHandle {
     pub(super) slots: Arc<Mutex<Slots>>,
     pub(super) lease: Lease,
     /// Why this member no longer follows the assignment.
-    pub(super) failure: OnceLock<LeaseError>,
+    pub(super) failure: OnceLock<CoreError>,
     /// Notified of acknowledgements, refusals, new slots, new permits and dropped receivers.
     pub(super) changed: Notify,
     pub(super) activity: Arc<Mutex<Activity>>,
@@ -117,14 +118,11 @@ impl SubscriptionHandle {
         self.acknowledged(new)
     }
 
-    /// Acknowledges all messages up to the last of these, in table order. Returns how many were not acknowledged before.
-    ///
-    /// # Errors
-    /// For the types `shared` and `key_shared`: other consumers have some of these messages.
-    pub fn ack_cumulative(&self, messages: &Messages) -> Result<u64, SubscriptionError> {
+    /// Acknowledges all messages up to the last of these, in table order.
+    pub(crate) fn ack_up_to(&self, messages: &Messages) -> Result<u64, CoreError> {
         let subscription_type = self.options.subscription_type;
         if subscription_type.has_members() {
-            return Err(SubscriptionError::NotCumulative { name: self.name.clone(), subscription_type });
+            return Err(CoreError::NotCumulative { name: self.name.clone(), subscription_type });
         }
         let new = self.slots.lock().ack_cumulative(messages);
         Ok(self.acknowledged(new))
@@ -152,12 +150,9 @@ impl SubscriptionHandle {
         self.slots.lock().take_back(messages);
     }
 
-    /// Saves all acknowledgements. They are durable when this returns.
-    ///
-    /// # Errors
-    /// When the store fails, or another consumer has taken over.
-    pub async fn flush(&self) -> Result<(), SubscriptionError> {
-        Ok(self.lease.flush().await?)
+    /// Saves all acknowledgements.
+    pub(crate) async fn save(&self) -> Result<(), CoreError> {
+        self.lease.flush().await
     }
 
     /// The position before which this consumer has acknowledged all of its messages.
@@ -166,10 +161,7 @@ impl SubscriptionHandle {
     }
 
     /// The position before which all consumers have acknowledged everything, as they have saved it.
-    ///
-    /// # Errors
-    /// When the store fails, or the subscription was deleted.
-    pub async fn acknowledged_until(&self) -> Result<Position, SubscriptionError> {
+    pub(crate) async fn saved_mark_delete(&self) -> Result<Position, CoreError> {
         Ok(directory::read(&self.lake, &self.name).await?.0.mark_delete())
     }
 
@@ -178,17 +170,13 @@ impl SubscriptionHandle {
         self.slots.lock().mark_delete().is_none()
     }
 
-    /// How many streams have ended since a consumer last finished ([`super::Subscription::finish`]).
+    /// How many streams have ended since a consumer last finished ([`crate::Subscription::finish`]).
     pub fn ended_streams(&self) -> u64 {
         self.slots.lock().ended.streams
     }
 
-    /// Whether a stream has ended, and consumers have acknowledged everything in the table. Sends requests, unless this
-    /// consumer knows of something unacknowledged.
-    ///
-    /// # Errors
-    /// When the store fails.
-    pub async fn is_drained(&self) -> Result<bool, SubscriptionError> {
+    /// Whether a stream has ended, and consumers have acknowledged everything in the table.
+    pub(crate) async fn has_drained(&self) -> Result<bool, CoreError> {
         let (mark_delete, ended) = {
             let slots = self.slots.lock();
             if slots.has_unacknowledged() {
@@ -200,7 +188,7 @@ impl SubscriptionHandle {
             return Ok(false);
         }
         let mark_delete = match self.options.subscription_type.has_members() {
-            true => self.acknowledged_until().await?,
+            true => self.saved_mark_delete().await?,
             false => mark_delete.unwrap_or_default(),
         };
         Ok(mark_delete.version > ended && self.lake.read_entry(mark_delete.version).await?.is_none())
@@ -234,7 +222,7 @@ impl SubscriptionHandle {
         queue: &mut VecDeque<Messages>,
         max: usize,
         left: &mut usize,
-    ) -> Result<Option<Messages>, SubscriptionError> {
+    ) -> Result<Option<Messages>, CoreError> {
         if queue.is_empty() {
             return Ok(None);
         }
@@ -248,19 +236,19 @@ impl SubscriptionHandle {
     }
 
     /// Waits while the lease has run out and may still be renewed: until the store's timeouts end a renewal.
-    pub(super) async fn wait_for_lease(&self) -> Result<(), SubscriptionError> {
+    pub(super) async fn wait_for_lease(&self) -> Result<(), CoreError> {
         if let Some(failure) = self.failure.get() {
-            return Err(failure.clone().into());
+            return Err(failure.clone());
         }
         while !self.lease.is_held() {
             if let Some(over) = self.lease.is_over().or_else(|| self.lease.failure()) {
                 let store = self.lake.store();
                 return Err(match over {
-                    LeaseError::Store { key, .. } if matches!(store.cause(&key), Cause::Stalled) => {
+                    CoreError::LeaseStore { key, error } if error.cause == Cause::Stalled => {
                         let what = format!("PUT of {}", self.lake.describe_key(&key));
-                        self.lake.stalled(what, store.config().stall_timeout).into()
+                        self.lake.stalled(what, store.config().stall_timeout)
                     }
-                    over => over.into(),
+                    over => over,
                 });
             }
             let since = Instant::now();

@@ -6,12 +6,13 @@ use std::time::Duration;
 use tokio::time::sleep;
 use uuid::Uuid;
 
+use super::SubscriptionOptions;
 use super::directory::{cursor_object, member_ids, member_object, read};
 use super::state::State;
-use super::{SubscriptionError, SubscriptionOptions};
 use crate::consume::consumer::{Consumer, ConsumerOptions, Start};
 use crate::consume::position::Position;
-use crate::lease::{LeaseError, Watch};
+use crate::error::CoreError;
+use crate::lease::Watch;
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
 
@@ -19,14 +20,11 @@ use crate::log::subscription_keys::SubscriptionName;
 const MEMBERS_POLL: Duration = Duration::from_millis(100);
 
 /// Moves the cursor of a subscription that has no consumer.
-///
-/// # Errors
-/// When there is no such subscription, it has a consumer, or the store fails.
-pub async fn seek_subscription(
+pub(crate) async fn seek_subscription(
     lake: &Lake,
     name: &SubscriptionName,
     start: Start,
-) -> Result<Position, SubscriptionError> {
+) -> Result<Position, CoreError> {
     let lake = &lake.bound();
     // Opening the table at a version that doesn't exist yet would wait for it.
     let (wanted, start) = match start {
@@ -38,14 +36,15 @@ pub async fn seek_subscription(
     let first = wanted.map_or(opened.first_position(), Position::of_version);
     drop(opened);
     let version = first.version;
+    let outside = |detail| CoreError::OutsideLog { action: "seek in", place: lake.describe(), detail };
     if version > next {
         let problem = format!("version {version} isn't there yet, the next one will be {next}");
-        return Err(lake.cannot("seek in", problem).into());
+        return Err(outside(problem));
     }
     let oldest = lake.oldest_version().await?.unwrap_or(0);
     if version < oldest {
         let problem = format!("version {version} is gone, the oldest that is left is {oldest}");
-        return Err(lake.cannot("seek in", problem).into());
+        return Err(outside(problem));
     }
     let (before, ..) = read(lake, name).await?;
     let generation = before.slots.values().map(|slot| slot.generation).max().unwrap_or(0) + 1;
@@ -56,10 +55,7 @@ pub async fn seek_subscription(
 }
 
 /// Deletes a subscription that has no consumer.
-///
-/// # Errors
-/// When there is no such subscription, it has a consumer, or the store fails.
-pub async fn delete_subscription(lake: &Lake, name: &SubscriptionName) -> Result<(), SubscriptionError> {
+pub(crate) async fn delete_subscription(lake: &Lake, name: &SubscriptionName) -> Result<(), CoreError> {
     let (before, ..) = read(lake, name).await?;
     replace(lake, name, &before, State::deleted(before.subscription_type)).await
 }
@@ -70,14 +66,14 @@ async fn replace(
     name: &SubscriptionName,
     before: &State,
     state: State,
-) -> Result<(), SubscriptionError> {
+) -> Result<(), CoreError> {
     let holder = format!("process {}", std::process::id());
     let lease = SubscriptionOptions::default().lease;
     let mut members = refuse_members(lake, name, before).await?;
     let object = cursor_object(lake, name);
     let taken = match object.take(&mut Watch::default(), &holder, lease, |_| Ok(state.clone())).await {
-        Err(LeaseError::Held { holder, .. }) => {
-            return Err(SubscriptionError::Held { name: name.clone(), holder });
+        Err(CoreError::LeaseHeld { holder, .. }) => {
+            return Err(CoreError::Held { name: name.clone(), holder });
         }
         taken => taken?,
     };
@@ -90,7 +86,7 @@ async fn replace(
             && !member.expel(record, version).await?
         {}
     }
-    Ok(lease.end().await?)
+    lease.end().await
 }
 
 /// Fails if a member renews its lease: members go on when the coordinator is killed. Returns all that were found.
@@ -98,7 +94,7 @@ async fn refuse_members(
     lake: &Lake,
     name: &SubscriptionName,
     assignment: &State,
-) -> Result<BTreeSet<Uuid>, SubscriptionError> {
+) -> Result<BTreeSet<Uuid>, CoreError> {
     let (mut members, mut watches) = (BTreeSet::new(), HashMap::<Uuid, Watch>::new());
     loop {
         let mut are_gone = true;
@@ -108,7 +104,7 @@ async fn refuse_members(
             let Some((record, version)) = member.read().await? else { continue };
             let Some(holder) = record.holder.clone() else { continue };
             match watches.entry(id).or_default().time_left(&member, &record, &version).await? {
-                None => return Err(SubscriptionError::Held { name: name.clone(), holder }),
+                None => return Err(CoreError::Held { name: name.clone(), holder }),
                 Some(left) => are_gone &= left.is_zero(),
             }
         }

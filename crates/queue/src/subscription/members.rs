@@ -23,17 +23,18 @@ use super::directory::{cursor_object, holder, member_ids, member_object, registe
 use super::handle::SubscriptionHandle;
 use super::slots::{Slot, SlotRecord};
 use super::state::{AgeAndIdle, State};
-use super::{SubscriptionError, SubscriptionOptions, SubscriptionType};
+use super::{SubscriptionOptions, SubscriptionType};
 use crate::consume::consumer::Consumer;
-use crate::error::QueueError;
-use crate::lease::{Lease, LeaseError, POLL, RENEWALS, Watch};
+use crate::error::CoreError;
+use crate::lease::{Lease, POLL, RENEWALS, Watch};
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::{CURSOR, SubscriptionName};
+use crate::storage::StoreError;
 
 impl SubscriptionOptions {
     /// PUTs, GETs and LISTs a second for the state of a subscription with so many consumers, while messages come. They don't
     /// depend on the number of messages.
-    pub fn requests_a_second(&self, consumers: u16) -> [f64; 3] {
+    pub(crate) fn requests_a_second(&self, consumers: u16) -> [f64; 3] {
         let consumers = f64::from(consumers);
         let [lease, ack, poll] = [self.lease, self.ack_interval, POLL].map(|time| time.as_secs_f64());
         let (renewals, looks) = (f64::from(RENEWALS) / lease, f64::from(LOOKS) / lease);
@@ -60,7 +61,7 @@ pub(super) struct Membership {
 
 impl Membership {
     /// Joins with a consumer's own object, which must exist. When this returns, it is saved where the subscription begins.
-    pub(super) async fn join(shared: &Arc<SubscriptionHandle>, id: Uuid) -> Result<Self, SubscriptionError> {
+    pub(super) async fn join(shared: &Arc<SubscriptionHandle>, id: Uuid) -> Result<Self, CoreError> {
         let (stop, stopped) = oneshot::channel();
         let mut member = MemberTask {
             id,
@@ -76,7 +77,7 @@ impl Membership {
             match member.follow().await {
                 Ok(assignment) if !assignment.slots.is_empty() => break assignment,
                 // Another member is creating the subscription.
-                Ok(_) | Err(SubscriptionError::Lease(LeaseError::Held { .. })) => {}
+                Ok(_) | Err(CoreError::LeaseHeld { .. }) => {}
                 Err(error) => {
                     member.end().await;
                     return Err(error);
@@ -126,11 +127,9 @@ impl MemberTask {
             let failed_since = failing_since.take();
             match self.follow().await {
                 // Another member became the coordinator.
-                Ok(_) | Err(SubscriptionError::Lease(LeaseError::Held { .. })) => {}
-                Err(SubscriptionError::Lease(LeaseError::Superseded { .. })) => self.coordinator = None,
-                Err(
-                    SubscriptionError::Missing { .. } | SubscriptionError::Queue(QueueError::MadeAnew { .. }),
-                ) => {
+                Ok(_) | Err(CoreError::LeaseHeld { .. }) => {}
+                Err(CoreError::Superseded { .. }) => self.coordinator = None,
+                Err(CoreError::Missing { .. } | CoreError::MadeAnew { .. }) => {
                     self.shared.lease.deleted();
                     break;
                 }
@@ -141,8 +140,11 @@ impl MemberTask {
                 {
                     let key = self.shared.name.object_key(&self.shared.lake, CURSOR);
                     let _ = self.shared.failure.set(match error {
-                        SubscriptionError::Lease(error) => error,
-                        error => LeaseError::Store { key, detail: error.to_string() },
+                        error if error.is_about_a_lease() => error,
+                        error => CoreError::LeaseStore {
+                            key,
+                            error: StoreError::new(error.cause(), error.to_string()),
+                        },
                     });
                     break;
                 }
@@ -163,7 +165,7 @@ impl MemberTask {
     }
 
     /// Follows the current assignment, which it updates first if it is the coordinator or there is none.
-    async fn follow(&mut self) -> Result<State, SubscriptionError> {
+    async fn follow(&mut self) -> Result<State, CoreError> {
         let of_another = match &self.coordinator {
             Some(_) => None,
             None => self.read_assignment().await?,
@@ -204,7 +206,7 @@ impl MemberTask {
     }
 
     /// The assignment, if another member holds the coordinator's lease.
-    async fn read_assignment(&mut self) -> Result<Option<State>, SubscriptionError> {
+    async fn read_assignment(&mut self) -> Result<Option<State>, CoreError> {
         let SubscriptionHandle { lake, name, options, .. } = &*self.shared;
         let object = cursor_object(lake, name);
         let Some((record, version)) = object.read().await?.filter(|(record, _)| record.holder.is_some())
@@ -217,7 +219,7 @@ impl MemberTask {
     }
 
     /// Becomes the coordinator.
-    async fn take_over(&mut self) -> Result<Coordinator, SubscriptionError> {
+    async fn take_over(&mut self) -> Result<Coordinator, CoreError> {
         let SubscriptionHandle { lake, name, options, .. } = &*self.shared;
         let next = |before: Option<&_>| {
             if self.has_joined {
@@ -286,10 +288,10 @@ impl Coordinator {
         &mut self,
         shared: &SubscriptionHandle,
         changes: &mut Changes,
-    ) -> Result<State, SubscriptionError> {
+    ) -> Result<State, CoreError> {
         let SubscriptionHandle { lake, name, options, .. } = shared;
         if let Some(over) = self.lease.is_over() {
-            return Err(over.into());
+            return Err(over);
         }
         let before = self.assignment.lock().clone();
         if changes.is_listing_due() {
@@ -338,7 +340,7 @@ impl Coordinator {
         lake: &Lake,
         name: &SubscriptionName,
         assignment: &State,
-    ) -> Result<BTreeMap<Uuid, MemberState>, SubscriptionError> {
+    ) -> Result<BTreeMap<Uuid, MemberState>, CoreError> {
         let mut members = BTreeMap::new();
         for id in self.members.keys().copied().chain(assignment.members()).collect::<BTreeSet<_>>() {
             let object = member_object(lake, name, id);

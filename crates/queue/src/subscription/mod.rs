@@ -38,75 +38,34 @@ mod turns;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
 use crate::consume::consumer::ConsumerOptions;
 use crate::consume::received::LostFile;
-use crate::error::QueueError;
-use crate::lease::LeaseError;
 use crate::log::entry::EndOfStream;
-use crate::log::subscription_keys::SubscriptionName;
+pub(crate) use crate::subscription_spec::SubscriptionType;
 pub use attempts::CloseReason;
 pub(crate) use attempts::Failure;
-pub use consumer::Subscription;
-pub use directory::list_subscriptions;
+pub(crate) use consumer::Subscription;
+pub(crate) use directory::list_subscriptions;
 pub(super) use directory::{mark_delete_positions, slowest_subscription};
 pub use handle::{Activity, SubscriptionHandle, WaitReason};
-pub use manage::{delete_subscription, seek_subscription};
+pub(crate) use manage::{delete_subscription, seek_subscription};
 pub use messages::Messages;
-pub use receivers::{Dispatcher, Receiver};
-pub use stats::{SubscriptionMonitor, SubscriptionStats, subscription_stats};
+pub(crate) use receivers::{Dispatcher, Receiver};
+pub use stats::SubscriptionStats;
+pub(crate) use stats::{SubscriptionMonitor, subscription_stats};
 
-/// Who gets the messages of a subscription.
-#[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, strum::Display, schemars::JsonSchema,
-)]
-#[cfg_attr(feature = "clap", derive(clap::ValueEnum))]
-#[cfg_attr(feature = "clap", value(rename_all = "snake_case"))]
-#[serde(rename_all = "snake_case")]
-#[strum(serialize_all = "snake_case")]
-pub enum SubscriptionType {
-    /// One consumer, in order; a second one is refused
-    #[default]
-    Exclusive,
-    /// One consumer, in order; others wait to take over
-    Failover,
-    /// All consumers, each some of the data files
-    Shared,
-    /// All consumers, each some of the keys, in order for each key
-    #[cfg_attr(feature = "clap", value(alias = "key-shared"))]
-    KeyShared,
-}
-
-impl SubscriptionType {
-    /// Whether several consumers get messages at the same time.
-    pub fn has_members(self) -> bool {
-        matches!(self, Self::Shared | Self::KeyShared)
-    }
-}
-
-/// Options of a consumer of a subscription.
+/// The fields that were released are described at [`crate::SubscriptionOptions`].
 #[derive(Clone, Debug)]
-pub struct SubscriptionOptions {
-    /// The type of the subscription. It can't be changed later.
+pub(crate) struct SubscriptionOptions {
     pub subscription_type: SubscriptionType,
-    /// How the table is read; `start` is where a new subscription begins.
     pub consumer: ConsumerOptions,
-    /// How long the messages of a crashed or frozen consumer stay reserved for it.
     pub lease: Duration,
-    /// The longest time between two saves of acknowledgements; never more than a third of `lease`.
     pub ack_interval: Duration,
-    /// When refused messages are delivered again.
     pub nack_delay: Duration,
-    /// How long a handler may keep a message before it is delivered again; `None` is until another consumer takes over.
     pub ack_timeout: Option<Duration>,
-    /// How often a message is delivered again before it goes to the table `{table}-dead-letter`; `None` is for ever.
     pub max_redeliveries: Option<u32>,
-    /// With more gaps than this between acknowledged messages, no new ones are delivered.
     pub max_ack_holes: usize,
-    /// Messages in one delivery, at most.
     pub max_entries: usize,
-    /// Bytes in one delivery, at most. A larger message is delivered alone.
     pub max_read_bytes: usize,
 }
 
@@ -125,54 +84,6 @@ impl Default for SubscriptionOptions {
             max_read_bytes: 5 << 20,
         }
     }
-}
-
-/// Why a subscription can't be used.
-#[derive(Debug, thiserror::Error)]
-pub enum SubscriptionError {
-    /// The queue failed.
-    #[error(transparent)]
-    Queue(#[from] QueueError),
-    /// Another consumer has taken over, or the subscription's objects can't be written.
-    #[error(transparent)]
-    Lease(#[from] LeaseError),
-    /// Another consumer has it, and renews its lease.
-    #[error(
-        "the subscription `{name}` is consumed by {holder}; end that one first (several consume at a time with the types \
-         failover, shared and key_shared)"
-    )]
-    Held {
-        /// The subscription.
-        name: SubscriptionName,
-        /// The other consumer.
-        holder: String,
-    },
-    /// It was created with another type.
-    #[error("the subscription `{name}` is {existing}; consume it as that, or choose another name")]
-    OtherType {
-        /// The subscription.
-        name: SubscriptionName,
-        /// Its type.
-        existing: SubscriptionType,
-    },
-    /// A cumulative acknowledgement of a type that shares its messages.
-    #[error(
-        "the subscription `{name}` is {subscription_type}: acknowledge its messages themselves, not all up to one of them"
-    )]
-    NotCumulative {
-        /// The subscription.
-        name: SubscriptionName,
-        /// Its type.
-        subscription_type: SubscriptionType,
-    },
-    /// There is no such subscription.
-    #[error("there is no subscription `{name}` of {place}")]
-    Missing {
-        /// The subscription.
-        name: SubscriptionName,
-        /// The table.
-        place: String,
-    },
 }
 
 /// What a subscription delivers.

@@ -13,19 +13,19 @@ use tokio::time::Instant;
 use super::handle::WaitReason;
 use super::messages::Messages;
 use super::slots::handler_by_key;
-use super::{Delivery, Subscription, SubscriptionError, SubscriptionHandle, SubscriptionType};
-use crate::error::QueueError;
+use super::{Delivery, Subscription, SubscriptionHandle, SubscriptionType};
+use crate::error::CoreError;
 
 /// Dispatches the messages of a subscription to several receivers.
 #[derive(Debug)]
-pub struct Dispatcher {
+pub(crate) struct Dispatcher {
     stop: oneshot::Sender<()>,
-    task: JoinHandle<Result<Subscription, SubscriptionError>>,
+    task: JoinHandle<Result<Subscription, CoreError>>,
 }
 
 /// The queue of one handler.
 #[derive(Debug)]
-pub struct Receiver {
+pub(crate) struct Receiver {
     shared: Arc<SubscriptionHandle>,
     incoming: mpsc::UnboundedReceiver<Delivery>,
     queue: VecDeque<Messages>,
@@ -46,9 +46,8 @@ struct Queue {
 }
 
 impl Subscription {
-    /// Dispatches messages to this many receivers, each with a queue of `queue_size` messages. Types other than `shared`
-    /// and `key_shared` always have one.
-    pub fn dispatch(self, receivers: usize, queue_size: usize) -> (Dispatcher, Vec<Receiver>) {
+    /// Dispatches messages to this many receivers, each with a queue of `queue_size` messages.
+    pub(crate) fn dispatch(self, receivers: usize, queue_size: usize) -> (Dispatcher, Vec<Receiver>) {
         let receivers =
             if self.shared.options.subscription_type.has_members() { receivers.max(1) } else { 1 };
         let (queue_size, shared) = (queue_size.max(1), self.shared.clone());
@@ -77,7 +76,7 @@ impl Subscription {
         queues: Vec<Queue>,
         queue_size: usize,
         mut stopped: oneshot::Receiver<()>,
-    ) -> Result<Self, SubscriptionError> {
+    ) -> Result<Self, CoreError> {
         // Small enough to spread also a few messages over all.
         let most = if queues.len() == 1 { queue_size } else { queue_size.div_ceil(10) };
         loop {
@@ -88,13 +87,13 @@ impl Subscription {
             };
             if let Err(error) = dispatched {
                 // Nobody gets the subscription back to close it. The first error says what is wrong.
-                let _ = self.shared.lease.last_writes(self.shared.flush()).await;
+                let _ = self.shared.lease.last_writes(self.shared.save()).await;
                 return Err(error);
             }
         }
     }
 
-    async fn dispatch_next(&mut self, queues: &[Queue], most: usize) -> Result<(), SubscriptionError> {
+    async fn dispatch_next(&mut self, queues: &[Queue], most: usize) -> Result<(), CoreError> {
         let (shared, since) = (self.shared.clone(), Instant::now());
         let with_most = || {
             let room = |queue: &&Queue| match queue.permits() {
@@ -135,21 +134,21 @@ impl Queue {
         self.permits.load(SeqCst)
     }
 
-    fn send(&self, delivery: Delivery) -> Result<(), SubscriptionError> {
+    fn send(&self, delivery: Delivery) -> Result<(), CoreError> {
         self.sender.send(delivery).map_err(|_| dropped())
     }
 }
 
 /// Messages in the queue of a dropped receiver would reach nobody. The consumer ends, so that the next one delivers them.
-fn dropped() -> SubscriptionError {
-    QueueError::TaskEnded("a receiver was dropped before the dispatcher had ended".to_owned()).into()
+fn dropped() -> CoreError {
+    CoreError::TaskEnded("a receiver was dropped before the dispatcher had ended".to_owned())
 }
 
 async fn wait_for_permits(
     shared: &SubscriptionHandle,
     queues: &[Queue],
     has_some: impl Fn() -> bool,
-) -> Result<(), SubscriptionError> {
+) -> Result<(), CoreError> {
     while !has_some() {
         if queues.iter().any(|queue| queue.sender.is_closed()) {
             return Err(dropped());
@@ -160,13 +159,10 @@ async fn wait_for_permits(
 }
 
 impl Dispatcher {
-    /// Stops dispatching. Receivers may be dropped after that; the next consumer gets what they didn't acknowledge.
-    ///
-    /// # Errors
-    /// The one that stopped the dispatcher before, if any.
-    pub async fn end(self) -> Result<Subscription, SubscriptionError> {
+    /// Stops dispatching.
+    pub(crate) async fn end(self) -> Result<Subscription, CoreError> {
         let _ = self.stop.send(());
-        self.task.await.map_err(QueueError::from)?
+        self.task.await.map_err(CoreError::from)?
     }
 }
 
@@ -180,11 +176,7 @@ impl Deref for Receiver {
 
 impl Receiver {
     /// Waits for the next messages, and returns at most `max`. Cancel safe.
-    ///
-    /// # Errors
-    /// When the queue fails, or another consumer has taken over. If the error says that the dispatcher has ended,
-    /// [`Dispatcher::end`] returns the reason.
-    pub async fn receive(&mut self, max: usize) -> Result<Delivery, SubscriptionError> {
+    pub(crate) async fn receive(&mut self, max: usize) -> Result<Delivery, CoreError> {
         loop {
             let next = self.shared.next(&mut self.queue, max, &mut self.left).await;
             self.grant();
@@ -196,7 +188,7 @@ impl Receiver {
             match self.incoming.recv().await {
                 Some(Delivery::Messages(messages)) => self.queue.push_back(messages),
                 Some(other) => return Ok(other),
-                None => return Err(QueueError::TaskEnded("the dispatcher has ended".to_owned()).into()),
+                None => return Err(CoreError::TaskEnded("the dispatcher has ended".to_owned())),
             }
         }
     }
@@ -210,7 +202,7 @@ impl Receiver {
     }
 
     /// Free places in its queue that it has granted to the dispatcher.
-    pub fn permits(&self) -> usize {
+    pub(crate) fn permits(&self) -> usize {
         self.permits.load(SeqCst)
     }
 }

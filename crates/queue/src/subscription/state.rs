@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::SubscriptionType;
 use super::cursor::Cursor;
 use super::slots::{Ended, Slot, SlotRecord};
-use super::{SubscriptionError, SubscriptionType};
 use crate::consume::position::Position;
+use crate::error::CoreError;
 use crate::lease::Record;
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
@@ -67,10 +68,10 @@ impl State {
         cursor: Option<&Record<Self>>,
         lake: &Lake,
         name: &SubscriptionName,
-    ) -> Result<(), SubscriptionError> {
+    ) -> Result<(), CoreError> {
         match cursor.is_some_and(|cursor| !cursor.state.is_deleted) {
             true => Ok(()),
-            false => Err(SubscriptionError::Missing { name: name.clone(), place: lake.describe() }),
+            false => Err(CoreError::Missing { name: name.clone(), place: lake.describe() }),
         }
     }
 
@@ -90,7 +91,7 @@ impl State {
         lake: &Lake,
         name: &SubscriptionName,
         subscription_type: SubscriptionType,
-    ) -> Result<Self, SubscriptionError> {
+    ) -> Result<Self, CoreError> {
         let before = before.filter(|record| !record.state.is_deleted);
         let state =
             before.map_or(Self { subscription_type, ..Self::default() }, |record| record.state.clone());
@@ -99,7 +100,7 @@ impl State {
         }
         match state.subscription_type {
             same if same == subscription_type => Ok(state),
-            existing => Err(SubscriptionError::OtherType { name: name.clone(), existing }),
+            existing => Err(CoreError::OtherType { name: name.clone(), existing }),
         }
     }
 

@@ -5,14 +5,14 @@ use std::ops::RangeInclusive;
 
 use serde::Serialize;
 
+use super::SubscriptionType;
 use super::backlog::Backlog;
 use super::binding::{is_stale, open_if_there};
 use super::cursor::Cursor;
 use super::directory::read;
 use super::state::State;
-use super::{SubscriptionError, SubscriptionType};
 use crate::consume::position::Position;
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::cleaned::held_no_message;
 use crate::log::entry::Entry;
 use crate::log::lake::Lake;
@@ -43,20 +43,16 @@ pub struct SubscriptionStats {
     pub consumers: usize,
 }
 
-/// The state of a subscription. To ask again and again, use a [`SubscriptionMonitor`].
-///
-/// # Errors
-/// When there is no such subscription, or the store fails.
-pub async fn subscription_stats(
+pub(crate) async fn subscription_stats(
     lake: &Lake,
     name: &SubscriptionName,
-) -> Result<SubscriptionStats, SubscriptionError> {
+) -> Result<SubscriptionStats, CoreError> {
     SubscriptionMonitor::new(lake, name.clone()).stats().await
 }
 
-/// Follows the state of a subscription. It remembers what it has counted, and reads only what has changed since.
+/// Follows the state of a subscription.
 #[derive(Debug)]
-pub struct SubscriptionMonitor {
+pub(crate) struct SubscriptionMonitor {
     lake: Lake,
     name: SubscriptionName,
     /// The table that `backlog` is of.
@@ -67,15 +63,12 @@ pub struct SubscriptionMonitor {
 
 impl SubscriptionMonitor {
     /// Sends no request.
-    pub fn new(lake: &Lake, name: SubscriptionName) -> Self {
+    pub(crate) fn new(lake: &Lake, name: SubscriptionName) -> Self {
         Self { lake: lake.clone(), name, table: None, backlog: Backlog::default(), has_warned: false }
     }
 
     /// The subscription's state now.
-    ///
-    /// # Errors
-    /// When there is no such subscription, or the store fails.
-    pub async fn stats(&mut self) -> Result<SubscriptionStats, SubscriptionError> {
+    pub(crate) async fn stats(&mut self) -> Result<SubscriptionStats, CoreError> {
         let Self { lake, name, .. } = &*self;
         let (mut state, held_by, consumers) = read(lake, name).await?;
         let mut table = state.table.clone();
@@ -112,7 +105,7 @@ impl SubscriptionMonitor {
     }
 
     /// Without this, a subscription whose backlog has expired looks drained.
-    async fn warn_if_lost(&mut self, gone: RangeInclusive<u64>) -> Result<(), QueueError> {
+    async fn warn_if_lost(&mut self, gone: RangeInclusive<u64>) -> Result<(), CoreError> {
         let lake = self.lake.bound();
         self.table.iter().try_for_each(|table| lake.found_table(table, false, *gone.start()))?;
         if !held_no_message(&lake, &gone).await? {
@@ -127,7 +120,7 @@ impl SubscriptionMonitor {
 }
 
 /// Whether the positions in `state` are known to be in the table that is there now. This mostly saves opening it.
-async fn is_of_this_log(lake: &Lake, state: &State) -> Result<bool, QueueError> {
+async fn is_of_this_log(lake: &Lake, state: &State) -> Result<bool, CoreError> {
     let Some(table) = state.table.as_deref() else { return Ok(false) };
     if lake.table_id() == Some(table) {
         return Ok(true);

@@ -11,7 +11,7 @@ use super::slots::Slots;
 use super::{SubscriptionOptions, SubscriptionType};
 use crate::consume::consumer::{Consumer, ConsumerOptions, Followed, Selection, Start};
 use crate::consume::position::Position;
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::lake::Lake;
 
 /// Opens the table at a position, and follows it from there.
@@ -21,7 +21,7 @@ pub(super) struct TableReader {
     options: SubscriptionOptions,
     slots: Arc<Mutex<Slots>>,
     /// Opens the table, if that isn't done yet.
-    opening: JoinSet<Result<Consumer, QueueError>>,
+    opening: JoinSet<Result<Consumer, CoreError>>,
     consumer: Option<Consumer>,
 }
 
@@ -64,21 +64,23 @@ impl TableReader {
             _ => true,
         };
         // Dead letters keep their keys.
-        let with_keys =
-            subscription_type == SubscriptionType::KeyShared || self.options.max_redeliveries.is_some();
+        let with_keys = self.options.consumer.with_keys
+            || subscription_type == SubscriptionType::KeyShared
+            || self.options.max_redeliveries.is_some();
         let wants_all = subscription_type != SubscriptionType::Shared;
-        let selection = Selection { wants: Box::new(wants), wants_all, with_keys, is_in_snapshot };
-        let (lake, options) = (self.lake.clone(), ConsumerOptions { start, ..self.options.consumer.clone() });
+        let selection = Selection { wants: Box::new(wants), wants_all, is_in_snapshot };
+        let (lake, options) =
+            (self.lake.clone(), ConsumerOptions { start, with_keys, ..self.options.consumer.clone() });
         self.consumer = None;
         self.opening = JoinSet::new();
         self.opening.spawn(async move { Consumer::open_for(&lake, options, selection).await });
     }
 
     /// Reads on. Never returns before [`TableReader::start`]. Cancel safe.
-    pub(super) async fn next(&mut self) -> Result<Read, QueueError> {
+    pub(super) async fn next(&mut self) -> Result<Read, CoreError> {
         let read = match self.opening.join_next().await {
             Some(opened) => {
-                let opened = opened.map_err(QueueError::from).flatten();
+                let opened = opened.map_err(CoreError::from).flatten();
                 opened.map(|consumer| Read::Opened(self.consumer.insert(consumer).latest()))
             }
             None => match &mut self.consumer {
@@ -87,7 +89,7 @@ impl TableReader {
             },
         };
         match read {
-            Err(QueueError::CleanedAway { gone, oldest }) => {
+            Err(CoreError::CleanedAway { gone, oldest }) => {
                 self.start(Start::Version(oldest));
                 Ok(Read::Removed(gone))
             }

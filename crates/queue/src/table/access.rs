@@ -4,7 +4,7 @@
 
 use super::schema::{Schema, layout, mapping_mode};
 use crate::data::columns::{DATA, OptionalColumn, PRODUCER, SEQ};
-use crate::error::{Obstacle, QueueError};
+use crate::error::{CoreError, Obstacle};
 use crate::log::entry::{Metadata, Protocol};
 use crate::log::lake::Lake;
 
@@ -65,10 +65,10 @@ impl Access {
         lake: &Lake,
         protocol: Option<&Protocol>,
         metadata: Option<&Metadata>,
-    ) -> Result<(), QueueError> {
+    ) -> Result<(), CoreError> {
         let verdict = self.check_entry(protocol, metadata);
         let action = if self == Self::Read { "read" } else { "write to" };
-        verdict.map_err(|reason| QueueError::Unsupported { action, place: lake.describe(), reason })
+        verdict.map_err(|reason| CoreError::Unsupported { action, place: lake.describe(), reason })
     }
 
     pub(crate) fn check_entry(
@@ -176,12 +176,12 @@ impl Access {
 }
 
 /// The error for a version with a data file that has a deletion vector.
-pub(crate) fn deletion_vectors(lake: &Lake, version: u64) -> QueueError {
+pub(crate) fn deletion_vectors(lake: &Lake, version: u64) -> CoreError {
     let reason = format!(
         "version {version} has a file with deleted rows in it, and s3mq doesn't apply `deletionVectors`; rewrite such \
          files (REORG TABLE … APPLY (PURGE)) and start anew"
     );
-    QueueError::Unsupported { action: "read", place: lake.describe(), reason }
+    CoreError::Unsupported { action: "read", place: lake.describe(), reason }
 }
 
 impl OptionalColumn {
@@ -207,10 +207,10 @@ pub(crate) fn check_columns(
     lake: &Lake,
     metadata: &Metadata,
     columns: &[OptionalColumn],
-) -> Result<(), QueueError> {
+) -> Result<(), CoreError> {
     let has = OptionalColumn::of(metadata);
     let Some(missing) = columns.iter().find(|column| !has.contains(column)) else { return Ok(()) };
-    Err(Obstacle::MissingColumn(*missing).at(lake.describe()))
+    Err(lake.obstructed(Obstacle::MissingColumn(*missing)))
 }
 
 #[cfg(test)]

@@ -9,42 +9,44 @@ use object_store::{ObjectMeta, ObjectStoreExt};
 
 use super::key_forms::{BENCH_LOCK, Form, form_of};
 use super::objects;
-use crate::error::{Obstacle, QueueError};
-use crate::lease::{Lease, LeaseError};
+use crate::error::{CoreError, Obstacle};
+use crate::lease::Lease;
 use crate::log::lake::Lake;
-use crate::storage::StorageError;
+use crate::storage::StoreError;
 
 /// Its duration without a renewal.
 const BENCH_LEASE: Duration = Duration::from_secs(30);
 
-/// Keeps other benches from using the prefix of `lake` until the lease is released; `holder` is shown to them. If another
-/// bench holds the lease, waits until that bench renews it, which is an error, or the lease runs out.
-pub async fn lock_prefix(lake: &Lake, holder: &str) -> Result<Lease, QueueError> {
+/// Keeps other benches from using the prefix of `lake` until the lease is released; `holder` is shown to them.
+pub(crate) async fn lock_prefix(lake: &Lake, holder: &str) -> Result<Lease, CoreError> {
     lock_at(lake, lake.prefix().join(BENCH_LOCK), holder).await
 }
 
-async fn lock_at(lake: &Lake, lock: Path, holder: &str) -> Result<Lease, QueueError> {
+async fn lock_at(lake: &Lake, lock: Path, holder: &str) -> Result<Lease, CoreError> {
     let prefix = lock.as_ref().strip_suffix(BENCH_LOCK).unwrap_or_default().trim_end_matches('/').to_owned();
-    let lease = Lease::acquire(lake.store(), lock, holder, BENCH_LEASE).await;
+    let lease = Lease::take(lake.store(), lock, holder, BENCH_LEASE).await;
+    let words = |remedy| lake.store().words(remedy);
     let refused = lease.map_err(|error| match error {
-        LeaseError::Held { holder, .. } => {
-            format!("cannot lock {prefix} (held by {holder}): {}", Obstacle::LockHeld.with_remedy())
+        CoreError::LeaseHeld { holder, .. } => {
+            format!("cannot lock {prefix} (held by {holder}): {}", Obstacle::LockHeld.with_remedy(words))
         }
-        LeaseError::Foreign(_) => {
-            format!("cannot lock {prefix}: {error}; {}", Obstacle::LockUnusable.with_remedy())
+        CoreError::LeaseForeign(_) => {
+            format!("cannot lock {prefix}: {error}; {}", Obstacle::LockUnusable.with_remedy(words))
         }
-        LeaseError::NoConditions(_) => {
-            format!("cannot lock {prefix} again: {error}; {}", Obstacle::LockUnusable.with_remedy())
+        CoreError::NoConditions(_) => {
+            format!("cannot lock {prefix} again: {error}; {}", Obstacle::LockUnusable.with_remedy(words))
         }
         error => format!("cannot lock {prefix}: {error}"),
     });
-    refused.map_err(|text| StorageError::Other(text).into())
+    refused.map_err(|text| StoreError::other(text).into())
 }
 
-/// Keeps benches from using anything below the prefix of `lake`. Takes every lock that exists on a prefix above or below it
-/// and, if `whole`, the lock of the prefix itself in any case. Waits until the locks of killed benches run out. Fails if a
-/// running bench holds one.
-pub async fn lock_out_benches(lake: &Lake, whole: bool, holder: &str) -> Result<Vec<Lease>, QueueError> {
+/// Keeps benches from using anything below the prefix of `lake`.
+pub(crate) async fn lock_out_benches(
+    lake: &Lake,
+    whole: bool,
+    holder: &str,
+) -> Result<Vec<Lease>, CoreError> {
     let mut locks = BTreeSet::new();
     let segments: Vec<_> = lake.prefix().path().parts().collect();
     for length in 1..=segments.len() {
@@ -78,7 +80,7 @@ pub async fn lock_out_benches(lake: &Lake, whole: bool, holder: &str) -> Result<
 }
 
 /// Whether an object exists and may be read. Credentials for one prefix can't see the locks above it.
-async fn is_visible(lake: &Lake, key: &Path) -> Result<bool, QueueError> {
+async fn is_visible(lake: &Lake, key: &Path) -> Result<bool, CoreError> {
     // One 404 proves nothing.
     for _ in 0..2 {
         match lake.store().objects().get(key).await {

@@ -6,24 +6,23 @@ use super::commit::TIP_MAY_BE_STALE;
 use super::key_forms::{MARKER, is_of_this_directory};
 use super::objects::{delete_all, list};
 use super::ownership::{delete, is_made_by_s3mq, own_directory, write_marker};
-use crate::error::{Foreign, QueueError};
+use crate::error::{CoreError, Foreign};
 use crate::log::lake::Lake;
 
 /// Our writers stop within three passes.
 const MAX_PASSES: u32 = 8;
 
-/// Deletes what s3mq made in the directory of `lake`, which nobody may be using, and returns the other objects there, which
-/// it leaves. If s3mq didn't make the directory, fails with [`QueueError::Foreign`] and deletes nothing.
-pub async fn empty_directory(lake: &Lake) -> Result<Option<Foreign>, QueueError> {
+/// Deletes what s3mq made in the directory of `lake`, which nobody may be using, and returns the other objects there,
+/// which it leaves.
+pub(crate) async fn empty_directory(lake: &Lake) -> Result<Option<Foreign>, CoreError> {
     let (true, foreign) = own_directory(lake).await? else { return Ok(None) };
     delete_all_but_the_marker(lake).await?;
     delete_marker(lake).await?;
     Ok(foreign)
 }
 
-/// Like [`empty_directory`] for tables that producers and consumers may still be using. They notice within seconds and stop;
-/// this also deletes what they write until then. Fails if one of them doesn't stop.
-pub async fn delete_tables(tables: &[Lake]) -> Result<(), QueueError> {
+/// Like [`empty_directory`] for tables that producers and consumers may still be using.
+pub(crate) async fn delete_tables(tables: &[Lake]) -> Result<(), CoreError> {
     let mut in_use = Vec::new();
     for lake in tables {
         // The first saves a listing of the whole table.
@@ -53,7 +52,7 @@ pub async fn delete_tables(tables: &[Lake]) -> Result<(), QueueError> {
 }
 
 /// What shows that the directory is ours goes last: the marker or, if there is no room for one, the log.
-async fn delete_all_but_the_marker(lake: &Lake) -> Result<(), QueueError> {
+async fn delete_all_but_the_marker(lake: &Lake) -> Result<(), CoreError> {
     if lake.store().unless_full(write_marker(lake, true)).await.transpose()?.is_none() {
         delete_where(lake, |key| !key.starts_with("_delta_log/")).await?;
         let first = lake.relative(&lake.entry_key(0));
@@ -65,10 +64,7 @@ async fn delete_all_but_the_marker(lake: &Lake) -> Result<(), QueueError> {
 }
 
 /// Deletes those of our objects that `is_due` chooses by their relative keys, except the marker. Returns how many.
-async fn delete_where(
-    lake: &Lake,
-    is_due: impl Fn(&str) -> bool + Send + 'static,
-) -> Result<u64, QueueError> {
+async fn delete_where(lake: &Lake, is_due: impl Fn(&str) -> bool + Send + 'static) -> Result<u64, CoreError> {
     let place = lake.clone();
     let keys = list(lake, None).map_ok(|object| object.location).try_filter(move |key| {
         let key = place.relative(key);
@@ -77,6 +73,6 @@ async fn delete_where(
     delete_all(lake, keys.boxed()).await
 }
 
-async fn delete_marker(lake: &Lake) -> Result<(), QueueError> {
+async fn delete_marker(lake: &Lake) -> Result<(), CoreError> {
     delete(lake, stream::iter([Ok(lake.prefix().join(MARKER))]).boxed()).await.map(drop)
 }

@@ -17,7 +17,7 @@ use self::late::LONG_PAUSE;
 use super::access::Access;
 use super::checkpoint::RecentEntries;
 use super::identity::{Witness, check_entry, names_the_table};
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::backlog::Backlog;
 use crate::log::data_files::store_again_if_old;
 use crate::log::entries::Entries;
@@ -41,8 +41,8 @@ pub(crate) struct Committed {
 
 /// An entry to be committed. Its contents may depend on what others commit before it.
 pub(crate) trait Proposal {
-    /// Why it can't be committed: any [`QueueError`], or a reason of its own.
-    type Error: From<QueueError>;
+    /// Why it can't be committed: any [`CoreError`], or a reason of its own.
+    type Error: From<CoreError>;
 
     /// The commit id in each of its entries. It identifies an entry as ours if the answer to the PUT was lost.
     fn commit_id(&self) -> Uuid;
@@ -75,7 +75,7 @@ pub(crate) struct Fixed {
 }
 
 impl Proposal for Fixed {
-    type Error = QueueError;
+    type Error = CoreError;
 
     fn commit_id(&self) -> Uuid {
         self.commit_id
@@ -168,7 +168,7 @@ impl Committer {
     ///
     /// # Errors
     /// As those of [`Committer::commit_proposal`].
-    pub(crate) async fn commit(&mut self, entry: Bytes, commit_id: Uuid) -> Result<Committed, QueueError> {
+    pub(crate) async fn commit(&mut self, entry: Bytes, commit_id: Uuid) -> Result<Committed, CoreError> {
         self.commit_proposal(&mut Fixed { commit_id, entry }).await
     }
 
@@ -176,9 +176,9 @@ impl Committer {
     /// unless [`Proposal::skipped`] says that some were not.
     ///
     /// # Errors
-    /// [`QueueError::Commit`] when the store refuses, the deadline passes, or the log was cleaned beyond the version;
-    /// [`QueueError::Unsupported`] when another writer made the table one that we may not write to;
-    /// [`QueueError::MadeAnew`] when the table isn't there any more; and those of the proposal.
+    /// [`CoreError::Commit`] when the store refuses, the deadline passes, or the log was cleaned beyond the version;
+    /// [`CoreError::Unsupported`] when another writer made the table one that we may not write to;
+    /// [`CoreError::MadeAnew`] when the table isn't there any more; and those of the proposal.
     pub(crate) async fn commit_proposal<P: Proposal>(
         &mut self,
         proposal: &mut P,
@@ -213,7 +213,7 @@ impl Committer {
             retries += sent - 1;
             // While this process was suspended, another table may have taken the place of its own.
             if self.tip_seen.elapsed() > self.stale_after
-                && let Err(gone @ QueueError::MadeAnew { .. }) = self.witness.check(&self.lake).await
+                && let Err(gone @ CoreError::MadeAnew { .. }) = self.witness.check(&self.lake).await
             {
                 stray::mend(&self.lake, self.next, &entry, proposal.files_to_keep()).await;
                 return Err(gone.into());
@@ -275,7 +275,7 @@ impl Committer {
     }
 
     /// Finishes a commit whose entry was written, after checking that readers can find it.
-    async fn landed(&mut self, start: Instant, retries: u32) -> Result<Committed, QueueError> {
+    async fn landed(&mut self, start: Instant, retries: u32) -> Result<Committed, CoreError> {
         let version = self.next;
         // The process may have been suspended between the last check and the PUT.
         let is_passed = !self.sees_the_tip().await? && self.is_passed().await?;
@@ -296,7 +296,7 @@ impl Committer {
     }
 
     /// Fails if the table is gone or replaced.
-    pub(crate) async fn check_table(&mut self) -> Result<(), QueueError> {
+    pub(crate) async fn check_table(&mut self) -> Result<(), CoreError> {
         self.witness.check(&self.lake).await
     }
 
@@ -314,7 +314,7 @@ impl Committer {
     ///
     /// # Errors
     /// Those of [`Committer::commit`], which would fail in the same way.
-    pub(crate) async fn look_ahead(&mut self) -> Result<(), QueueError> {
+    pub(crate) async fn look_ahead(&mut self) -> Result<(), CoreError> {
         // The GET that misses comes last: the later it is, the less time others have to take its version.
         self.read_from_next(&mut Fixed::default(), self.expected_entries().max(1)).await.map(drop)
     }
@@ -368,7 +368,7 @@ impl Committer {
         proposal: &mut P,
     ) -> Result<Option<Found>, P::Error> {
         let version = self.next;
-        let entry = Entry::parse(bytes).map_err(|detail| QueueError::BadEntry { version, detail })?;
+        let entry = Entry::parse(bytes).map_err(|detail| CoreError::BadEntry { version, detail })?;
         if entry.commit_id == Some(proposal.commit_id()) {
             return Ok(Some(Found::Ours));
         }
@@ -412,7 +412,7 @@ impl Committer {
 
     /// Whether the version before `next` was seen recently or exists now. If not, the log was cleaned. Fails if the
     /// table was deleted or replaced.
-    async fn sees_the_tip(&mut self) -> Result<bool, QueueError> {
+    async fn sees_the_tip(&mut self) -> Result<bool, CoreError> {
         // Ask again if the answer was delayed, or this process was suspended before reading it.
         for _ in 0..2 {
             if self.tip_seen.elapsed() <= self.stale_after {
@@ -438,13 +438,13 @@ impl Committer {
     }
 
     /// Whether an entry that was just found may be a [late] one.
-    async fn may_be_late(&self, version: u64) -> Result<bool, QueueError> {
+    async fn may_be_late(&self, version: u64) -> Result<bool, CoreError> {
         Ok(self.tip_seen.elapsed() > LONG_PAUSE && is_cleaned(&self.lake, version).await?)
     }
 
     /// Whether the log continues after our version. Then the cleanup that removed the version before ours may have included
     /// ours.
-    async fn is_passed(&self) -> Result<bool, QueueError> {
+    async fn is_passed(&self) -> Result<bool, CoreError> {
         let before = Some(self.next - 1);
         let checkpoints = self.lake.list_checkpoints(before).await?;
         let versions = self.lake.list_versions(before, usize::MAX).await?;
@@ -453,7 +453,7 @@ impl Committer {
 
     /// LISTs the log to find its end, and checks that the table may still be written to. The inner error means that it can
     /// no longer be determined whether an earlier PUT of this version was applied.
-    async fn look_up_tip(&mut self, unsure: bool) -> Result<Result<(), String>, QueueError> {
+    async fn look_up_tip(&mut self, unsure: bool) -> Result<Result<(), String>, CoreError> {
         let asked = Instant::now();
         // List from the version before ours on. Its entry or its checkpoint exists, unless the log was cleaned beyond it.
         let before = self.next.checked_sub(2);
@@ -484,8 +484,8 @@ impl Committer {
     }
 }
 
-fn failed(version: u64, start: Instant, attempts: u32, detail: String) -> QueueError {
-    QueueError::Commit { version, attempts, seconds: start.elapsed().as_secs_f64(), detail }
+fn failed(version: u64, start: Instant, attempts: u32, detail: String) -> CoreError {
+    CoreError::Commit { version, attempts, seconds: start.elapsed().as_secs_f64(), detail }
 }
 
 /// What was found at the first version that isn't another writer's.

@@ -8,7 +8,7 @@ use super::access::{APPEND_ONLY, CREATED_BY};
 use super::commit::{FIRST_PAUSE, TIP_MAY_BE_STALE, take_back_if_late};
 use super::ownership::{refuse_foreign_files, refuse_while_deleting};
 use crate::data::columns::{DATA, PRODUCER, SEQ};
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::entry::ENGINE_INFO;
 use crate::log::lake::Lake;
 use crate::log::requests::Written;
@@ -25,7 +25,7 @@ pub(crate) async fn create_if_absent(
     lake: &Lake,
     columns: &[Column],
     append_to_existing: bool,
-) -> Result<(), QueueError> {
+) -> Result<(), CoreError> {
     let asked = tokio::time::Instant::now();
     if !lake.list_versions(None, 1).await?.is_empty() {
         return Ok(());
@@ -42,7 +42,7 @@ pub(crate) async fn create_if_absent(
     if asked.elapsed() > TIP_MAY_BE_STALE { take_back_if_late(lake, 0).await } else { Ok(()) }
 }
 
-pub(crate) async fn create(lake: &Lake, columns: &[Column]) -> Result<(), QueueError> {
+pub(crate) async fn create(lake: &Lake, columns: &[Column]) -> Result<(), CoreError> {
     let commit_id = random::id();
     let entry = Bytes::from(first_entry(commit_id, columns));
     let store = lake.store().clone();

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::key_forms::MARKER;
 use super::open::{metadata_of_checkpoint, open};
 use super::ownership::mark_directory;
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::entry::Entry;
 use crate::log::lake::Lake;
 
@@ -20,7 +20,7 @@ use crate::log::lake::Lake;
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Fails if another table is in the place of the bound one.
-pub(crate) async fn refuse_replaced(lake: &Lake) -> Result<(), QueueError> {
+pub(crate) async fn refuse_replaced(lake: &Lake) -> Result<(), CoreError> {
     if lake.table_id().is_none() {
         return Ok(());
     }
@@ -39,7 +39,7 @@ pub(crate) async fn refuse_replaced(lake: &Lake) -> Result<(), QueueError> {
 }
 
 /// Fails if the next entry that was read is that of a table which has replaced the bound one.
-pub(crate) async fn check_entry(lake: &Lake, entry: &Entry) -> Result<(), QueueError> {
+pub(crate) async fn check_entry(lake: &Lake, entry: &Entry) -> Result<(), CoreError> {
     let Some(table) = lake.identity() else { return Ok(()) };
     let other = entry.table_id.as_ref().filter(|named| !table.has(named));
     if other.is_some() {
@@ -50,7 +50,7 @@ pub(crate) async fn check_entry(lake: &Lake, entry: &Entry) -> Result<(), QueueE
 }
 
 /// Whether the log has a beginning: its first entry, or a checkpoint.
-pub(crate) async fn has_table(lake: &Lake) -> Result<bool, QueueError> {
+pub(crate) async fn has_table(lake: &Lake) -> Result<bool, CoreError> {
     Ok(lake.read_entry(0).await?.is_some() || !lake.list_checkpoints(None).await?.is_empty())
 }
 
@@ -74,7 +74,7 @@ pub(crate) struct Witness {
     known: Option<Bytes>,
     checked: Instant,
     /// The check that runs beside the commits.
-    running: JoinSet<Result<Self, QueueError>>,
+    running: JoinSet<Result<Self, CoreError>>,
 }
 
 impl Witness {
@@ -84,10 +84,10 @@ impl Witness {
     }
 
     /// Starts a check if one is due, without waiting for it. Fails if the one before has found the table gone.
-    pub(crate) fn keep_checking(&mut self, lake: &Lake) -> Result<(), QueueError> {
+    pub(crate) fn keep_checking(&mut self, lake: &Lake) -> Result<(), CoreError> {
         match self.running.try_join_next() {
             Some(Ok(Ok(checked))) => *self = checked,
-            Some(Ok(Err(gone @ QueueError::MadeAnew { .. }))) => return Err(gone),
+            Some(Ok(Err(gone @ CoreError::MadeAnew { .. }))) => return Err(gone),
             _ => {}
         }
         if self.running.is_empty() && self.checked.elapsed() >= CHECK_INTERVAL {
@@ -99,8 +99,8 @@ impl Witness {
         Ok(())
     }
 
-    /// Fails with [`QueueError::MadeAnew`] if the bound table is gone or replaced.
-    pub(crate) async fn check(&mut self, lake: &Lake) -> Result<(), QueueError> {
+    /// Fails with [`CoreError::MadeAnew`] if the bound table is gone or replaced.
+    pub(crate) async fn check(&mut self, lake: &Lake) -> Result<(), CoreError> {
         self.checked = Instant::now();
         if lake.table_id().is_none() {
             return Ok(());

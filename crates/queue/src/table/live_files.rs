@@ -19,24 +19,24 @@ use super::access::deletion_vectors;
 use super::key_forms::is_data_file;
 use super::open::{Opened, snapshot};
 use crate::blocking::spawn_blocking;
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::entry::{Add, AddLine, decode_path};
 use crate::log::kernel::engine;
 use crate::log::lake::Lake;
 use crate::storage::RequestFailed;
 
 /// The files of a version, the oldest first. Subscriptions save indexes into this list, so its order must never change.
-pub(crate) async fn live_files(lake: &Lake, version: u64) -> Result<Vec<Add>, QueueError> {
+pub(crate) async fn live_files(lake: &Lake, version: u64) -> Result<Vec<Add>, CoreError> {
     Ok(timed_live_files(lake, version).await?.into_iter().map(|(_, add)| add).collect())
 }
 
 /// The same, each with its modification time in Unix milliseconds. For a producer's file, that is the time of its commit.
-pub(crate) async fn timed_live_files(lake: &Lake, version: u64) -> Result<Vec<(i64, Add)>, QueueError> {
+pub(crate) async fn timed_live_files(lake: &Lake, version: u64) -> Result<Vec<(i64, Add)>, CoreError> {
     let what = || format!("reading version {version} of {}", lake.describe());
     let place = lake.clone();
     let read = lake.store().unless_stalled(what, spawn_blocking(move || read(&place, version))).await;
     let read = read.map_err(|outage| lake.stalled(what(), outage))??;
-    let mut files = read.map_err(|error| match error.downcast::<QueueError>() {
+    let mut files = read.map_err(|error| match error.downcast::<CoreError>() {
         Ok(error) => *error,
         Err(error) => lake.failed(what(), &*error),
     })?;
@@ -93,7 +93,7 @@ pub(crate) struct Survey {
 
 /// Looks at each data file of an opened table, without holding their list. `old_ms` is in Unix milliseconds. Finds none if
 /// the kernel can't read them.
-pub(crate) async fn survey(lake: &Lake, table: &Opened, old_ms: Option<i64>) -> Result<Survey, QueueError> {
+pub(crate) async fn survey(lake: &Lake, table: &Opened, old_ms: Option<i64>) -> Result<Survey, CoreError> {
     let Some(snapshot) = table.snapshot.clone() else { return Ok(Survey::default()) };
     let what = || format!("reading version {} of {}", table.version, lake.describe());
     let place = lake.clone();

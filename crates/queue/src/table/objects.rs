@@ -5,7 +5,7 @@ use futures::{StreamExt, TryStreamExt, future};
 use object_store::ObjectMeta;
 use object_store::path::Path;
 
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::announcement;
 use crate::log::entries::latest_version;
 use crate::log::lake::Lake;
@@ -59,7 +59,7 @@ async fn in_parts(lake: &Lake, listing: Objects, last: &Path) -> Objects {
 }
 
 /// Keys that divide a table's objects about evenly.
-async fn cuts(lake: &Lake) -> Result<Vec<Path>, QueueError> {
+async fn cuts(lake: &Lake) -> Result<Vec<Path>, CoreError> {
     let Some(oldest) = lake.oldest_version().await? else { return Ok(Vec::new()) };
     let versions = latest_version(lake, oldest).await? - oldest;
     let of_part = |part: u64| {
@@ -78,7 +78,7 @@ async fn cuts(lake: &Lake) -> Result<Vec<Path>, QueueError> {
 pub(crate) async fn delete_all(
     lake: &Lake,
     keys: BoxStream<'static, object_store::Result<Path>>,
-) -> Result<u64, QueueError> {
+) -> Result<u64, CoreError> {
     let place = lake.clone();
     let requests = keys.try_chunks(KEYS_A_DELETE).map(move |keys| {
         let lake = place.clone();
@@ -96,8 +96,9 @@ mod tests {
     use s3mq_server::Server;
 
     use super::*;
+    use crate::Batch;
+    use crate::produce::producer::{Producer, ProducerOptions};
     use crate::storage::{Config, Store};
-    use crate::{Batch, Producer, ProducerOptions};
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_listing_in_parts_has_each_object_once() {

@@ -12,7 +12,7 @@ use super::create::create_if_absent;
 use super::ownership::{check_writable, refuse_while_deleting};
 use crate::blocking::spawn_blocking;
 use crate::data::columns::OptionalColumn;
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::entries::Entries;
 use crate::log::entry::{Entry, Metadata, Protocol, through_json};
 use crate::log::kernel::engine;
@@ -37,7 +37,7 @@ pub(crate) async fn open_for_writing(
     lake: &Lake,
     columns: &[OptionalColumn],
     append_to_existing: bool,
-) -> Result<Opened, QueueError> {
+) -> Result<Opened, CoreError> {
     let opened = open_or_create(lake, columns, append_to_existing).await?;
     check_columns(lake, &opened.metadata, columns)?;
     Ok(opened)
@@ -48,7 +48,7 @@ pub(crate) async fn open_or_create(
     lake: &Lake,
     columns: &[OptionalColumn],
     append_to_existing: bool,
-) -> Result<Opened, QueueError> {
+) -> Result<Opened, CoreError> {
     let described: Vec<_> = columns.iter().map(|column| column.described()).collect();
     create_if_absent(lake, &described, append_to_existing).await?;
     let opened = open(lake).await?;
@@ -57,18 +57,18 @@ pub(crate) async fn open_or_create(
 }
 
 /// Opens an existing table. Doesn't load the list of its data files, which is long and not needed here.
-pub(crate) async fn open(lake: &Lake) -> Result<Opened, QueueError> {
+pub(crate) async fn open(lake: &Lake) -> Result<Opened, CoreError> {
     let asked = Instant::now();
     let what = || format!("opening the table at {}", lake.describe());
     let latest = async {
         match latest(lake).await {
-            Err(QueueError::Table { detail, .. }) => replay(lake, detail).await,
+            Err(CoreError::Table { detail, .. }) => replay(lake, detail).await,
             latest => latest,
         }
     };
     let latest = lake.store().unless_stalled(what, latest).await;
     let latest = latest.map_err(|outage| lake.stalled(what(), outage))?;
-    if latest.as_ref().is_err_and(QueueError::is_of_a_broken_table) {
+    if latest.as_ref().is_err_and(CoreError::is_of_a_broken_table) {
         refuse_while_deleting(lake, "open").await?;
     }
     let (version, protocol, metadata, snapshot) = latest?;
@@ -78,7 +78,7 @@ pub(crate) async fn open(lake: &Lake) -> Result<Opened, QueueError> {
 
 type Latest = (u64, Protocol, Metadata, Option<SnapshotRef>);
 
-async fn latest(lake: &Lake) -> Result<Latest, QueueError> {
+async fn latest(lake: &Lake) -> Result<Latest, CoreError> {
     let place = lake.clone();
     let read = spawn_blocking(move || snapshot(&place, None)).await;
     let snapshot = read.map_err(|ended| lake.cannot("open", ended.to_string()))?;
@@ -92,7 +92,7 @@ async fn latest(lake: &Lake) -> Result<Latest, QueueError> {
 }
 
 /// The `metaData` of the last checkpoint, for a table whose later entries can't be read.
-pub(crate) async fn metadata_of_checkpoint(lake: &Lake) -> Result<Option<Metadata>, QueueError> {
+pub(crate) async fn metadata_of_checkpoint(lake: &Lake) -> Result<Option<Metadata>, CoreError> {
     let Some(version) = last_checkpoint(lake).await? else { return Ok(None) };
     let place = lake.clone();
     let snapshot = spawn_blocking(move || snapshot(&place, Some(version))).await?;
@@ -137,12 +137,12 @@ fn build(lake: &Lake, version: Option<u64>) -> DeltaResult<SnapshotRef> {
 
 /// Reads all log entries for the latest protocol and metadata. Fails if an entry is missing. `problem` is the kernel's
 /// error.
-async fn replay(lake: &Lake, problem: String) -> Result<Latest, QueueError> {
+async fn replay(lake: &Lake, problem: String) -> Result<Latest, CoreError> {
     let failed = |detail: String| lake.cannot("open", detail);
     let versions = lake.list_versions(None, usize::MAX).await?;
     let Some((&first, &last)) = versions.first().zip(versions.last()) else { return Err(failed(problem)) };
     let first = lake.first_of_run(first).await?;
-    let gap_before = |next: u64, from: u64| QueueError::Gap { missing: from..=next - 1, next };
+    let gap_before = |next: u64, from: u64| CoreError::Gap { missing: from..=next - 1, next };
     if first > 0 {
         // A cleaned log has a checkpoint for the missing entries, even if it can't be read. Without one, the log has a gap.
         let gap = gap_before(first, 0);
@@ -167,7 +167,7 @@ async fn replay(lake: &Lake, problem: String) -> Result<Latest, QueueError> {
         let version = read.version;
         let bytes = if read.bytes.is_some() { read.bytes } else { lake.read_listed_entry(version).await? };
         let bytes = bytes.ok_or_else(|| failed(problem.clone()))?;
-        let entry = Entry::parse(&bytes).map_err(|detail| QueueError::BadEntry { version, detail })?;
+        let entry = Entry::parse(&bytes).map_err(|detail| CoreError::BadEntry { version, detail })?;
         protocol = entry.protocol.or(protocol);
         metadata = entry.metadata.or(metadata);
     }

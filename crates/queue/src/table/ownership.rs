@@ -14,13 +14,13 @@ use super::access::{Access, is_created_by_s3mq};
 use super::key_forms::{Form, MAINTAINER, MARKER, form_of};
 use super::objects;
 use super::open::{metadata_of_checkpoint, open};
-use crate::error::{Foreign, QueueError};
+use crate::error::{CoreError, Foreign};
 use crate::log::announcement::table_of_announced;
 use crate::log::cleaned::CLEANED;
 use crate::log::entry::{ENGINE_INFO, Entry, Metadata, Protocol};
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::is_of_subscription;
-use crate::storage::{self, one_line};
+use crate::storage::one_line;
 
 /// Foreign objects are counted up to this number. The message then says "at least".
 const MAX_COUNTED: u64 = 10_000;
@@ -30,14 +30,13 @@ const MAX_FOREIGN_DIRECTORIES: usize = 100;
 /// More entries than a producer commits before it notices that its table is gone.
 const MAX_STRAY_ENTRIES: usize = 10_000;
 
-/// Marks the directory of `lake` as made by s3mq. A directory without a table needs this before anything else is written
-/// there. Fails if the store fails.
-pub async fn mark_directory(lake: &Lake) -> Result<(), QueueError> {
+/// Marks the directory of `lake` as made by s3mq.
+pub(crate) async fn mark_directory(lake: &Lake) -> Result<(), CoreError> {
     write_marker(lake, false).await
 }
 
 /// Fails while `clean` works on the directory: it would delete the data files of a new table.
-pub(crate) async fn refuse_while_deleting(lake: &Lake, action: &'static str) -> Result<(), QueueError> {
+pub(crate) async fn refuse_while_deleting(lake: &Lake, action: &'static str) -> Result<(), CoreError> {
     let advice = "a table there is being deleted; wait for that, or delete it again if that was interrupted";
     if read_marker(lake).await?["deleting"] == true {
         Err(lake.cannot(action, advice.to_owned()))
@@ -46,19 +45,19 @@ pub(crate) async fn refuse_while_deleting(lake: &Lake, action: &'static str) -> 
     }
 }
 
-async fn read_marker(lake: &Lake) -> Result<Value, QueueError> {
+async fn read_marker(lake: &Lake) -> Result<Value, CoreError> {
     let marker = lake.read_file_twice(&lake.prefix().join(MARKER)).await?;
     Ok(marker.and_then(|marker| serde_json::from_slice(&marker).ok()).unwrap_or_default())
 }
 
-pub(crate) async fn write_marker(lake: &Lake, is_deleting: bool) -> Result<(), QueueError> {
+pub(crate) async fn write_marker(lake: &Lake, is_deleting: bool) -> Result<(), CoreError> {
     let marker = json!({ "createdBy": ENGINE_INFO, "deleting": is_deleting });
     lake.write_file(MARKER, Bytes::from(marker.to_string())).await
 }
 
 /// Checks that everything below the prefix of `lake` was made by s3mq, and that the `directories` in it, which will be
-/// emptied, have no tables of ours below or around them, except at the prefix itself. Fails with [`QueueError::Foreign`] otherwise.
-pub async fn refuse_foreign(lake: &Lake, directories: &[String]) -> Result<(), QueueError> {
+/// emptied, have no tables of ours below or around them, except at the prefix itself.
+pub(crate) async fn refuse_foreign(lake: &Lake, directories: &[String]) -> Result<(), CoreError> {
     let Survey { mut foreign, by_directory, with_tables, folders } = survey(lake).await?;
     let is_below =
         |place: &str, other: &str| place.strip_prefix(other).is_some_and(|rest| rest.starts_with('/'));
@@ -90,34 +89,27 @@ pub(crate) async fn check_writable(
     protocol: &Protocol,
     metadata: &Metadata,
     append_to_existing: bool,
-) -> Result<(), QueueError> {
+) -> Result<(), CoreError> {
     Access::Write.check(lake, Some(protocol), Some(metadata))?;
     // The `metaData` may have been changed since the table was created. Its first version says who created it.
     if append_to_existing || is_created_by_s3mq(metadata) || is_made_by_s3mq(lake).await? {
         return Ok(());
     }
-    Err(QueueError::ForeignTable(lake.describe()))
+    Err(CoreError::ForeignTable(lake.describe()))
 }
 
 /// Checks that a directory in which a table is about to be created has no objects of others: VACUUM would take every file
 /// below the table for one of its data files. Data files with names of our form are allowed: they are left over from a
 /// table whose log is gone.
-pub(crate) async fn refuse_foreign_files(lake: &Lake) -> Result<(), QueueError> {
+pub(crate) async fn refuse_foreign_files(lake: &Lake) -> Result<(), CoreError> {
     refuse(lake, survey(lake).await?.foreign_to_this_directory(true))
 }
 
-/// What s3mq made below a prefix.
-#[derive(Clone, Debug, Default)]
-pub struct Owned {
-    /// Each directory that has a table or the remains of one, and the number of objects in it.
-    pub tables: Vec<(Lake, u64)>,
-    /// All other objects.
-    pub foreign: Option<Foreign>,
-}
+/// Each directory with a table or its remains, with the number of its objects; and all other objects.
+type Owned = (Vec<(Lake, u64)>, Option<Foreign>);
 
-/// Finds what s3mq made in the directory of `lake` and, if `nested`, in the directories below it. Fails with
-/// [`QueueError::Foreign`] if there are too many other objects to look through.
-pub async fn find_owned(lake: &Lake, nested: bool) -> Result<Owned, QueueError> {
+/// Finds what s3mq made in the directory of `lake` and, if `nested`, in the directories below it.
+pub(crate) async fn find_owned(lake: &Lake, nested: bool) -> Result<Owned, CoreError> {
     let Survey { mut foreign, by_directory, with_tables, .. } = survey(lake).await?;
     if foreign.as_ref().is_some_and(|foreign| foreign.is_at_least) {
         refuse(lake, foreign.take())?;
@@ -131,12 +123,12 @@ pub async fn find_owned(lake: &Lake, nested: bool) -> Result<Owned, QueueError> 
             add(&mut foreign, objects);
         }
     }
-    Ok(Owned { tables, foreign })
+    Ok((tables, foreign))
 }
 
-/// Whether s3mq has anything in the directory of `lake`, and the other objects there. Fails with [`QueueError::Foreign`]
+/// Whether s3mq has anything in the directory of `lake`, and the other objects there. Fails with [`CoreError::Foreign`]
 /// if there are only others.
-pub(crate) async fn own_directory(lake: &Lake) -> Result<(bool, Option<Foreign>), QueueError> {
+pub(crate) async fn own_directory(lake: &Lake) -> Result<(bool, Option<Foreign>), CoreError> {
     let found = survey(lake).await?;
     let is_ours = found.by_directory.contains_key("") && is_ours(lake, "", &found.with_tables).await?;
     let foreign = found.foreign_to_this_directory(is_ours);
@@ -145,24 +137,18 @@ pub(crate) async fn own_directory(lake: &Lake) -> Result<(bool, Option<Foreign>)
 
 /// Whether the objects of our form in a directory below `lake` are ours. The names of leases and of announced files show
 /// that without a table, which they may outlive.
-async fn is_ours(lake: &Lake, directory: &str, with_tables: &BTreeSet<String>) -> Result<bool, QueueError> {
+async fn is_ours(lake: &Lake, directory: &str, with_tables: &BTreeSet<String>) -> Result<bool, CoreError> {
     Ok(!with_tables.contains(directory) || is_made_by_s3mq(&lake.below(directory)?).await?)
 }
 
-/// Returns a sentence that says how many objects are left in the directory of `lake`, without the number if the store
-/// doesn't list them soon.
-pub async fn what_is_left(lake: &Lake) -> String {
-    storage::what_is_left(lake.store(), lake.prefix()).await
-}
-
-fn refuse(lake: &Lake, foreign: Option<Foreign>) -> Result<(), QueueError> {
+fn refuse(lake: &Lake, foreign: Option<Foreign>) -> Result<(), CoreError> {
     let place = lake.describe();
-    foreign.map_or(Ok(()), |foreign| Err(QueueError::Foreign { place, foreign }))
+    foreign.map_or(Ok(()), |foreign| Err(CoreError::Foreign { place, foreign }))
 }
 
 /// Whether s3mq made the table in the directory of `lake` or, if there is no table, marked the directory or wrote all that is
 /// left of a log.
-pub(super) async fn is_made_by_s3mq(lake: &Lake) -> Result<bool, QueueError> {
+pub(super) async fn is_made_by_s3mq(lake: &Lake) -> Result<bool, CoreError> {
     if let Some(entry) = lake.read_entry(0).await? {
         let metadata = Entry::parse(&entry).ok().and_then(|entry| entry.metadata);
         return Ok(metadata.is_some_and(|metadata| is_created_by_s3mq(&metadata)));
@@ -184,7 +170,7 @@ pub(super) async fn is_made_by_s3mq(lake: &Lake) -> Result<bool, QueueError> {
 
 /// Whether the log has a few commits of ours and nothing else, as a producer leaves it that ended before it noticed that its
 /// table was deleted.
-async fn has_only_stray_entries(lake: &Lake) -> Result<bool, QueueError> {
+async fn has_only_stray_entries(lake: &Lake) -> Result<bool, CoreError> {
     let versions = lake.list_versions(None, MAX_STRAY_ENTRIES + 1).await?;
     if !(1..=MAX_STRAY_ENTRIES).contains(&versions.len()) || !lake.list_checkpoints(None).await?.is_empty() {
         return Ok(false);
@@ -227,11 +213,11 @@ impl Survey {
     }
 }
 
-async fn survey(lake: &Lake) -> Result<Survey, QueueError> {
+async fn survey(lake: &Lake) -> Result<Survey, CoreError> {
     lake.store().again_if_unsorted(|| survey_once(lake)).await
 }
 
-async fn survey_once(lake: &Lake) -> Result<Survey, QueueError> {
+async fn survey_once(lake: &Lake) -> Result<Survey, CoreError> {
     let mut survey = Survey::default();
     let mut listing = objects::list(lake, None);
     while let Some(object) = listing.next().await {
@@ -276,7 +262,7 @@ async fn survey_once(lake: &Lake) -> Result<Survey, QueueError> {
 pub(crate) async fn delete(
     lake: &Lake,
     keys: BoxStream<'static, object_store::Result<Path>>,
-) -> Result<u64, QueueError> {
+) -> Result<u64, CoreError> {
     let deleted = lake.store().objects().delete_stream(keys);
     let deleted = deleted.try_fold(0, |count, _| future::ready(Ok(count + 1))).await;
     deleted.map_err(|error| lake.failed(format!("DELETE of objects in {}", lake.describe()), &error))

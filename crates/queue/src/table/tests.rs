@@ -9,7 +9,7 @@ use tokio::net::TcpListener;
 use uuid::Uuid;
 
 use super::{create, open};
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::lake::Lake;
 use crate::log::requests::Written;
 use crate::storage::{Config, Store};
@@ -44,7 +44,7 @@ async fn lake(stall_timeout: Duration, answer: fn(&str) -> &'static str) -> Lake
 }
 
 /// Every kind of request that the queue makes; its error.
-async fn errors(lake: &Lake) -> Vec<(&'static str, QueueError)> {
+async fn errors(lake: &Lake) -> Vec<(&'static str, CoreError)> {
     let (key, body) = (Path::from("queue/part"), Bytes::from_static(b"body"));
     vec![
         ("GET of an entry", lake.read_entry(1).await.map(drop).unwrap_err()),
@@ -68,7 +68,7 @@ async fn what_is_retryable_is_asked_until_the_stall_timeout() {
             Some(status) => format!("the store has answered nothing but status {status} for"),
         };
         for (what, error) in errors(&lake(Duration::from_millis(500), answer).await).await {
-            assert!(matches!(error, QueueError::Stalled { seconds: 0.5.., .. }), "{what}: {error}");
+            assert!(matches!(error, CoreError::Stalled { seconds: 0.5.., .. }), "{what}: {error}");
             assert!(error.to_string().starts_with(&said), "{what}: {error}");
             assert!(error.to_string().contains("s3://s3mq/queue"), "{what} doesn't name the table: {error}");
         }
@@ -90,7 +90,7 @@ async fn what_is_not_retryable_ends_at_once() {
             create::create(&lake, &[]).await.unwrap_err(),
             open::open(&lake).await.map(drop).unwrap_err(),
         ] {
-            assert!(!matches!(error, QueueError::Stalled { .. }), "{error}");
+            assert!(!matches!(error, CoreError::Stalled { .. }), "{error}");
         }
     }
 }
@@ -109,5 +109,5 @@ async fn one_request_that_fails_while_others_are_answered_ends_with_its_own_time
     });
     let error = lake.read_file(&Path::from("queue/part")).await.unwrap_err();
     others.abort();
-    assert!(matches!(error, QueueError::Request { .. }), "{error}");
+    assert!(matches!(error, CoreError::Request { .. }), "{error}");
 }

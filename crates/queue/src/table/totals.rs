@@ -15,7 +15,7 @@ use uuid::Uuid;
 use super::checkpoint::last_checkpoint;
 use super::key_forms::is_data_file;
 use crate::blocking::off_the_runtime;
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::file_names::{checkpoint_name, version_of_log_file};
 use crate::log::lake::Lake;
 
@@ -34,7 +34,7 @@ pub(crate) struct Totals {
 pub(crate) async fn between_checkpoints(
     lake: &Lake,
     wanted: &Range<u64>,
-) -> Result<Option<Totals>, QueueError> {
+) -> Result<Option<Totals>, CoreError> {
     if wanted.end < wanted.start + MIN_SAVED {
         return Ok(None);
     }
@@ -59,7 +59,7 @@ pub(crate) async fn between_checkpoints(
     Ok(before.zip(total).and_then(totals))
 }
 
-async fn first_checkpoint(lake: &Lake, versions: Range<u64>) -> Result<Option<u64>, QueueError> {
+async fn first_checkpoint(lake: &Lake, versions: Range<u64>) -> Result<Option<u64>, CoreError> {
     let log = lake.prefix().child("_delta_log");
     let after = lake.entry_key(versions.start.saturating_sub(1));
     let mut listing = lake.store().objects().list_with_offset(Some(log.path()), &after);
@@ -76,7 +76,7 @@ async fn first_checkpoint(lake: &Lake, versions: Range<u64>) -> Result<Option<u6
 }
 
 /// The messages up to the version of a checkpoint, if it tells.
-async fn total(lake: &Lake, version: u64) -> Result<Option<u64>, QueueError> {
+async fn total(lake: &Lake, version: u64) -> Result<Option<u64>, CoreError> {
     let key = lake.prefix().child("_delta_log").join(&checkpoint_name(version));
     let Some(checkpoint) = lake.read_file(&key).await? else { return Ok(None) };
     off_the_runtime(checkpoint.len(), move || parse(checkpoint)).await

@@ -15,7 +15,7 @@ use uuid::Uuid;
 use super::commit::{Committer, Fixed, Proposal};
 use super::open::snapshot;
 use crate::blocking::spawn_blocking;
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::entry::{Entry, StoredFile, Txn, commit_of_file, push_transactions};
 use crate::log::kernel::engine;
 use crate::log::lake::Lake;
@@ -27,7 +27,7 @@ pub(crate) async fn last_transactions(
     lake: &Lake,
     version: u64,
     app_ids: HashSet<String>,
-) -> Result<HashMap<String, i64>, QueueError> {
+) -> Result<HashMap<String, i64>, CoreError> {
     let place = lake.clone();
     let read = spawn_blocking(move || {
         let (table, engine) = (snapshot(&place, Some(version))?, engine(&place));
@@ -58,14 +58,14 @@ fn transactions(actions: &RecordBatch) -> Option<impl Iterator<Item = (&str, i64
     Some(app_ids.iter().zip(versions).filter_map(|(app_id, version)| app_id.zip(version)))
 }
 
-/// Adds a file, given with its size and number of rows, and sets these versions. Fails with [`QueueError::TxnConflict`], and adds
+/// Adds a file, given with its size and number of rows, and sets these versions. Fails with [`CoreError::TxnConflict`], and adds
 /// nothing, if another writer has set one of them since the committer's tip.
 pub(crate) async fn append_once(
     lake: &Lake,
     committer: &mut Committer,
     transactions: Vec<Txn>,
     file: (&str, u64, u64),
-) -> Result<u64, QueueError> {
+) -> Result<u64, CoreError> {
     let commit_id = random::id();
     let entry = commit_of_file(commit_id, lake.store().now_ms(), file);
     let (entry, mut last) = (Bytes::from(entry), HashMap::new());
@@ -75,8 +75,8 @@ pub(crate) async fn append_once(
 }
 
 /// Another writer has set this application's version.
-pub(crate) fn conflict(lake: &Lake, app_id: &str) -> QueueError {
-    QueueError::TxnConflict { place: lake.describe(), app_id: app_id.to_owned() }
+pub(crate) fn conflict(lake: &Lake, app_id: &str) -> CoreError {
+    CoreError::TxnConflict { place: lake.describe(), app_id: app_id.to_owned() }
 }
 
 /// An entry that is committed unless another writer sets one of its applications' versions before.
@@ -90,7 +90,7 @@ pub(crate) struct TxnProposal<'a, P> {
 }
 
 impl<P: Proposal> Proposal for TxnProposal<'_, P> {
-    type Error = QueueError;
+    type Error = CoreError;
 
     fn commit_id(&self) -> Uuid {
         self.inner.commit_id()
@@ -106,7 +106,7 @@ impl<P: Proposal> Proposal for TxnProposal<'_, P> {
         self.inner.files_to_keep()
     }
 
-    fn passed(&mut self, _version: u64, entry: &Entry) -> Result<(), QueueError> {
+    fn passed(&mut self, _version: u64, entry: &Entry) -> Result<(), CoreError> {
         for theirs in &entry.transactions {
             if self.transactions.iter().any(|ours| ours.app_id == theirs.app_id) {
                 return Err(conflict(self.lake, &theirs.app_id));
@@ -118,7 +118,7 @@ impl<P: Proposal> Proposal for TxnProposal<'_, P> {
         Ok(())
     }
 
-    fn skipped(&mut self, _next: u64) -> Result<(), QueueError> {
+    fn skipped(&mut self, _next: u64) -> Result<(), CoreError> {
         // Any of them may have been set in versions that were removed before they were read.
         self.last.clear();
         self.transactions.first().map_or(Ok(()), |txn| Err(conflict(self.lake, &txn.app_id)))

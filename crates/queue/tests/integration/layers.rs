@@ -1,20 +1,32 @@
-//! Each module of the crate imports only from lower layers, so there is no cycle between them. Unit tests are exempt.
+//! Each module of the crate imports only from lower layers, so there is no cycle between them, and none uses
+//! `compat`. Unit tests are exempt.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 /// From the bottom up.
 const LAYERS: &[&[&str]] = &[
-    &["random"],
+    &["random", "subscription_spec"],
     &["storage", "data"],
-    &["error", "lease"],
-    &["log", "blocking"],
+    &["error"],
+    &["lease", "log", "blocking"],
     &["table"],
     &["produce", "consume"],
     &["subscription"],
     &["retention"],
     &["queue"],
     &["lib", "compat", "fuzz", "hot", "simulation"],
+];
+
+/// Names of `compat` that can be reached without importing it.
+const RELEASED: [&str; 7] = [
+    "QueueError",
+    "StorageError",
+    "SubscriptionError",
+    "LeaseError",
+    "set_wording",
+    ".obstacle()",
+    "preflight_for",
 ];
 
 fn layer(module: &str) -> Option<usize> {
@@ -28,12 +40,18 @@ fn files(path: PathBuf) -> Vec<PathBuf> {
     }
 }
 
+/// `storage` is a public module, so it passes on what was released under its path.
+fn code(source: &str) -> impl Iterator<Item = &str> {
+    source
+        .lines()
+        .filter(|line| !line.trim_start().starts_with("//") && !line.starts_with("pub use crate::compat::"))
+}
+
 /// The names at the crate's root that a module uses, which is `depth` levels below it.
 fn imports(source: &str, depth: usize) -> Vec<String> {
     let source = source.split("\nmod tests {").next().unwrap().replace(&"super::".repeat(depth), "crate::");
-    let code = source.lines().filter(|line| !line.trim_start().starts_with("//"));
     let name = |path: &str| path.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect();
-    code.flat_map(|line| line.split("crate::").skip(1)).map(name).collect()
+    code(&source).flat_map(|line| line.split("crate::").skip(1)).map(name).collect()
 }
 
 #[test]
@@ -48,7 +66,10 @@ fn imports_point_downwards() {
         if modules.contains(&"tests") || own == LAYERS.len() - 1 {
             continue;
         }
-        for import in imports(&fs::read_to_string(&file).unwrap(), modules.len()) {
+        let source = fs::read_to_string(&file).unwrap();
+        let released = code(&source).find(|line| RELEASED.iter().any(|name| line.contains(name)));
+        assert_eq!(released, None, "{file:?} uses a name of `compat`");
+        for import in imports(&source, modules.len()) {
             // The simulation is compiled only for tests.
             let is_exempt = import == modules[0] || import == "simulation";
             assert!(

@@ -7,7 +7,7 @@
 
 use super::{BeforeOldest, ResolvedStart, StartAt, millis, system_time, unix_ms};
 use crate::consume::consumer::Start;
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::entries::{Entries, ReadEntry, latest_version, search};
 use crate::log::lake::Lake;
 
@@ -17,12 +17,8 @@ const MAX_SKEW_MS: i64 = 15 * 60_000;
 const LOOK_BACK: u64 = 128;
 
 impl StartAt {
-    /// Searches the log if this is a time or an age, in about 15 round trips for 100,000 versions. Otherwise it sends no
-    /// request.
-    ///
-    /// # Errors
-    /// When the store fails.
-    pub async fn resolve(self, lake: &Lake) -> Result<ResolvedStart, QueueError> {
+    /// Searches the log if this is a time or an age, in about 15 round trips for 100,000 versions.
+    pub(crate) async fn locate(self, lake: &Lake) -> Result<ResolvedStart, CoreError> {
         let at = |start| Ok(ResolvedStart { start, before_oldest: None });
         let oldest = match self {
             Self::Earliest => return at(Start::Earliest),
@@ -40,11 +36,11 @@ impl StartAt {
         if time_ms > lake.store().now_ms().saturating_add(MAX_SKEW_MS) {
             tracing::warn!("{self} is in the future; it counts as now");
         }
-        let first = Box::pin(first_since(lake, oldest, time_ms)).await?;
+        let first = first_since(lake, oldest, time_ms).await?;
         if first > oldest {
             // The log may have been cleaned during the search.
             if lake.read_entry(first - 1).await?.is_none() && lake.oldest_version().await? > Some(oldest) {
-                return Box::pin(self.resolve(lake)).await;
+                return self.locate(lake).await;
             }
             return at(Start::Version(first));
         }
@@ -66,7 +62,7 @@ fn earliest_now_ms(lake: &Lake) -> i64 {
 }
 
 /// The first version that counts from `time_ms` or later, or the one after the latest.
-async fn first_since(lake: &Lake, oldest: u64, time_ms: i64) -> Result<u64, QueueError> {
+async fn first_since(lake: &Lake, oldest: u64, time_ms: i64) -> Result<u64, CoreError> {
     let is_since = |read: &ReadEntry| read.bytes.is_some() && counts_from_ms(read) >= time_ms;
     let end = latest_version(lake, oldest).await? + 1;
     let mut first = search(lake, oldest..end, is_since).await?;
@@ -106,7 +102,7 @@ fn stored_by_ms(read: &ReadEntry) -> i64 {
     read.written_ms + 999
 }
 
-fn counts_from_ms(read: &ReadEntry) -> i64 {
+pub(super) fn counts_from_ms(read: &ReadEntry) -> i64 {
     match stamp_ms(read) {
         Some(stamp_ms) if read.written_ms.saturating_sub(stamp_ms) > MAX_SKEW_MS => stamp_ms,
         stamp_ms => stamp_ms.unwrap_or(0).max(stored_by_ms(read)),

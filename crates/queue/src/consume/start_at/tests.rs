@@ -2,7 +2,10 @@ use futures::{StreamExt, stream};
 use object_store::ObjectStoreExt;
 use s3mq_server::Server;
 
+use super::search::counts_from_ms;
 use super::*;
+use crate::log::entries::ReadEntry;
+use crate::log::lake::Lake;
 use crate::storage::{Config, Purpose, Store};
 
 /// 2020-01-01T00:00:00Z. The store's times of such entries are those of a copy.
@@ -28,7 +31,7 @@ async fn log(times: impl IntoIterator<Item = (u64, Option<i64>)>) -> (Server, La
 }
 
 async fn start(lake: &Lake, at: StartAt) -> Start {
-    at.resolve(lake).await.unwrap().start
+    at.locate(lake).await.unwrap().start
 }
 
 fn each_second(versions: std::ops::Range<u64>) -> impl Iterator<Item = (u64, Option<i64>)> {
@@ -40,7 +43,7 @@ async fn a_time_is_found_with_few_requests() {
     let (_server, lake) = log(each_second(7..2_000)).await;
     for (after_ms, version) in [(7_001, 8), (1_234_000, 1_234), (1_234_001, 1_235), (9_000_000, 2_000)] {
         let before = lake.store().requests();
-        let found = at(LONG_AGO_MS + after_ms).resolve(&lake).await.unwrap();
+        let found = at(LONG_AGO_MS + after_ms).locate(&lake).await.unwrap();
         assert_eq!(found, ResolvedStart { start: Start::Version(version), before_oldest: None });
         let sent = lake.store().requests().since(&before);
         assert!(
@@ -49,7 +52,7 @@ async fn a_time_is_found_with_few_requests() {
         );
     }
     for early in [at(LONG_AGO_MS), StartAt::Age(Duration::MAX)] {
-        let ResolvedStart { start, before_oldest } = early.resolve(&lake).await.unwrap();
+        let ResolvedStart { start, before_oldest } = early.locate(&lake).await.unwrap();
         assert_eq!(start, Start::Earliest);
         let said = before_oldest.unwrap().to_string();
         assert!(said.contains("(7, committed at 2020-01-01T00:00:07Z)"), "{said}");

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::peers::{Missing, Peers};
 use crate::data::stamps::ProducerStamps;
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::announcement::{Announcement, DIRECTORY, directories};
 use crate::log::entry::{ProducerEpoch, StoredFile};
 use crate::log::lake::Lake;
@@ -69,7 +69,7 @@ impl Gatherer {
         &mut self,
         own: &StoredFile,
         versions: RangeInclusive<u64>,
-    ) -> Result<impl Iterator<Item = &StoredFile> + use<'_>, QueueError> {
+    ) -> Result<impl Iterator<Item = &StoredFile> + use<'_>, CoreError> {
         if self.is_stale() {
             self.rest();
         }
@@ -143,7 +143,7 @@ impl Gatherer {
         deadline: Instant,
         grace: Duration,
         versions: &RangeInclusive<u64>,
-    ) -> Result<(), QueueError> {
+    ) -> Result<(), CoreError> {
         let delay = if self.peers.has_irregular() { self.list_delay.max(grace) } else { self.list_delay };
         if !delay.is_zero() {
             sleep(delay).await;
@@ -164,7 +164,7 @@ impl Gatherer {
         Ok(())
     }
 
-    async fn list(&mut self, versions: &RangeInclusive<u64>) -> Result<(), QueueError> {
+    async fn list(&mut self, versions: &RangeInclusive<u64>) -> Result<(), CoreError> {
         let (lake, after) = (&self.lake, &format!("{:020}", versions.start()));
         let list = |directory: String| async move { lake.list_files(&directory, after, STALE_AFTER).await };
         let listed = futures::future::try_join_all(directories(versions).map(list)).await?;

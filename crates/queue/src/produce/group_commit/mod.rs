@@ -22,7 +22,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use self::gather::Gatherer;
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::MIN_RETENTION;
 use crate::log::announcement::{After, Announcement, table_of_announced};
 use crate::log::entry::{Entry, Origin, ProducerEpoch, StoredFile, commit_of_files};
@@ -98,13 +98,13 @@ pub(crate) enum CommittedBy {
 /// Why a group commit wasn't made.
 #[derive(Debug)]
 pub(crate) enum NotCommitted {
-    Failed(QueueError),
+    Failed(CoreError),
     /// Another producer has committed all our files.
     Unneeded,
 }
 
-impl From<QueueError> for NotCommitted {
-    fn from(error: QueueError) -> Self {
+impl From<CoreError> for NotCommitted {
+    fn from(error: CoreError) -> Self {
         Self::Failed(error)
     }
 }
@@ -146,7 +146,7 @@ impl GroupCommit {
         &mut self,
         committer: &mut Committer,
         files: Vec<StoredFile>,
-    ) -> Result<CommittedBy, QueueError> {
+    ) -> Result<CommittedBy, CoreError> {
         self.own = files;
         let committed = self.wait_and_commit(committer).await;
         self.own.clear();
@@ -299,7 +299,7 @@ impl Proposal for GroupCommit {
             let place = self.lake.describe();
             let detail = "versions were cleaned away before this producer had read them; another may have committed its \
                           messages in them";
-            return Err(QueueError::Table { action: "commit to", place, detail: detail.to_owned() }.into());
+            return Err(CoreError::Table { action: "commit to", place, detail: detail.to_owned() }.into());
         }
         // It isn't known which files of others these versions committed. Only files announced from here on are considered.
         self.read_after = next - 1;

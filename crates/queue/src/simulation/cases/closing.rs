@@ -29,7 +29,7 @@ impl World {
     }
 }
 
-async fn next(subscription: &mut Subscription) -> Result<Messages, SubscriptionError> {
+async fn next(subscription: &mut Subscription) -> Result<Messages, CoreError> {
     loop {
         if let Delivery::Messages(message) = subscription.receive(1).await? {
             return Ok(message);
@@ -49,7 +49,7 @@ fn without_a_store_a_subscription_ends_at_the_stall_timeout() {
                 break error;
             }
         };
-        assert!(matches!(error, SubscriptionError::Queue(QueueError::Stalled { .. })), "{error}");
+        assert!(matches!(error, CoreError::Stalled { .. }), "{error}");
         assert!(
             (STALL_TIMEOUT..STALL_TIMEOUT + 2 * SECOND).contains(&since.elapsed()),
             "{:?}",
@@ -154,7 +154,7 @@ fn short_timeouts_do_not_keep_suspected_messages_back() {
                 assert!(since.elapsed() < 330 * SECOND, "{} messages came", held.len());
                 held.extend(timeout(SECOND / 20, next(&mut subscription)).await.map(Result::unwrap));
             }
-            subscription.flush().await.unwrap();
+            subscription.save().await.unwrap();
         }
         world.bucket.lock().ledger.forget_table();
     });

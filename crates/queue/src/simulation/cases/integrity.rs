@@ -142,7 +142,10 @@ fn an_entry_that_arrives_changed_once_skips_nothing() {
             world.bucket.lock().changed_entry = Some(change);
             connection.freeze(Frozen::No);
             let error = consumer.next().await.unwrap_err();
-            assert!(!error.is_loss() && error.to_string().contains("two answers differ"), "{error}");
+            assert!(
+                error.kind() != ErrorKind::Broken && error.to_string().contains("two answers differ"),
+                "{error}"
+            );
         })
         .unwrap();
     }

@@ -38,7 +38,7 @@ fn a_commit_that_strays_far_beyond_the_end_of_the_next_table_is_taken_back() {
         world.produce_batches(Frozen::No, 1, SECOND).await;
         sleep(5 * SECOND).await;
         connection.freeze(Frozen::No);
-        assert!(matches!(commit.await.unwrap(), Err(QueueError::MadeAnew { .. })));
+        assert!(matches!(commit.await.unwrap(), Err(CoreError::MadeAnew { .. })));
         assert!(world.bucket.lock().ledger.has_strayed);
         assert_eq!(world.versions(), [0, 1, 2]);
     })
@@ -113,7 +113,7 @@ fn a_transaction_that_strays_into_the_next_table_is_set_back() {
         world.produce_batches(Frozen::No, 1, SECOND).await;
         sleep(5 * SECOND).await;
         connection.freeze(Frozen::No);
-        assert!(matches!(stray.await.unwrap(), Err(QueueError::MadeAnew { .. })));
+        assert!(matches!(stray.await.unwrap(), Err(CoreError::MadeAnew { .. })));
         for _ in 0..2 {
             let mut new = TransactionalProducer::open(&world.lake, options()).await.unwrap();
             assert_eq!(new.last_txns(["copy"]).await.unwrap(), [None]);

@@ -6,6 +6,7 @@ mod aws;
 mod tests;
 mod trust;
 
+use std::ops::Deref;
 use std::time::Duration;
 
 use url::{Host, Url};
@@ -14,7 +15,7 @@ use self::address::{Address, USUAL_DOMAIN, is_of_aws, zone_of};
 use self::aws::AwsSettings;
 pub(super) use self::aws::login_command;
 pub use self::trust::Trust;
-use super::remedy::Remedy;
+use super::remedy::{Remedy, Wording};
 
 /// The kind of store, which decides which environment variables configure it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,6 +107,27 @@ pub struct Config {
     pub trust: Trust,
 }
 
+/// A [`Config`], and what it has no field for.
+#[derive(Clone, Debug)]
+pub(crate) struct Settings {
+    pub config: Config,
+    pub wording: Wording,
+}
+
+impl Settings {
+    pub(super) fn words(&self, remedy: Remedy) -> &'static str {
+        remedy.words(self.wording)
+    }
+}
+
+impl Deref for Settings {
+    type Target = Config;
+
+    fn deref(&self) -> &Config {
+        &self.config
+    }
+}
+
 /// What is wrong with the configuration.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum ConfigError {
@@ -135,6 +157,29 @@ pub enum ConfigError {
     Bucket(String),
 }
 
+impl ConfigError {
+    pub(crate) fn remedy(&self) -> Option<Remedy> {
+        match self {
+            Self::Missing("MINIO_S3_ENDPOINT", _) | Self::Endpoint(..) => Some(Remedy::Endpoint),
+            Self::Missing("MINIO_S3_BUCKET" | "AWS_S3_BUCKET", _) => Some(Remedy::Bucket),
+            Self::Missing("MINIO_S3_ACCESS_KEY" | "MINIO_S3_SECRET_ACCESS_KEY", _) => {
+                Some(Remedy::AwsBackend)
+            }
+            _ => None,
+        }
+    }
+
+    /// For the `s3mq` command, whose errors name its flags.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_wording(self, wording: Wording) -> Self {
+        match (self.remedy(), self) {
+            (Some(remedy), Self::Missing(variable, _)) => Self::Missing(variable, remedy.words(wording)),
+            (_, error) => error,
+        }
+    }
+}
+
 impl Config {
     /// Resolves the configuration of a backend from the overrides first and then the environment, or names the variable that is
     /// missing or the value that is malformed.
@@ -149,7 +194,10 @@ impl Config {
     ) -> Result<Self, ConfigError> {
         let get = |name: &str| environment(name).filter(|value| !value.is_empty());
         let require = |given: &Option<String>, variable: &'static str, remedy: Remedy| {
-            given.clone().or_else(|| get(variable)).ok_or(ConfigError::Missing(variable, remedy.words()))
+            given
+                .clone()
+                .or_else(|| get(variable))
+                .ok_or(ConfigError::Missing(variable, remedy.default_words()))
         };
         let bucket = |variable| require(&overrides.bucket, variable, Remedy::Bucket);
         let aws = if backend == Backend::S3 { AwsSettings::read(get) } else { AwsSettings::default() };

@@ -11,8 +11,8 @@ use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
 use super::Subscription;
-use crate::error::QueueError;
-use crate::lease::{LeaseError, POLL, RENEWALS, Taken, Watch};
+use crate::error::CoreError;
+use crate::lease::{POLL, RENEWALS, Taken, Watch};
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
 use crate::random;
@@ -24,20 +24,15 @@ use crate::subscription::members::Membership;
 use crate::subscription::slots::Slots;
 use crate::subscription::state::{AgeAndIdle, State};
 use crate::subscription::table_reader::{Read, TableReader};
-use crate::subscription::{SubscriptionError, SubscriptionOptions, SubscriptionType};
+use crate::subscription::{SubscriptionOptions, SubscriptionType};
 
 impl Subscription {
-    /// Consumes a subscription, and creates it if there is none of this name. If another consumer has it, an `exclusive`
-    /// one is refused as soon as that one renews its lease, and a `failover` one waits. With `shared` and `key_shared`, it
-    /// joins the others.
-    ///
-    /// # Errors
-    /// See [`SubscriptionError`].
-    pub async fn open(
+    /// Consumes a subscription, and creates it if there is none of this name.
+    pub(crate) async fn open(
         lake: &Lake,
         name: SubscriptionName,
         options: SubscriptionOptions,
-    ) -> Result<Self, SubscriptionError> {
+    ) -> Result<Self, CoreError> {
         let lake = &lake.bound();
         bind(lake, &name, options.consumer.start).await?;
         let (id, subscription_type) = (random::id(), options.subscription_type);
@@ -108,7 +103,7 @@ impl Subscription {
         };
         let begun = async {
             subscription.begin(id, before).await?;
-            Ok(register(&subscription.lake, &subscription.name).await?)
+            register(&subscription.lake, &subscription.name).await
         };
         match begun.await {
             Ok(()) => Ok(subscription),
@@ -121,7 +116,7 @@ impl Subscription {
     }
 
     /// Makes sure that the table can be read, and saves where a new subscription begins.
-    async fn begin(&mut self, id: Uuid, before: State) -> Result<(), SubscriptionError> {
+    async fn begin(&mut self, id: Uuid, before: State) -> Result<(), CoreError> {
         let shared = self.shared.clone();
         if shared.options.subscription_type.has_members() {
             self.membership = Some(Membership::join(&shared, id).await?);
@@ -136,7 +131,7 @@ impl Subscription {
             match self.table.next().await? {
                 Read::Removed(gone) if is_new => {
                     let oldest = gone.end() + 1;
-                    return Err(QueueError::CleanedAway { gone, oldest }.into());
+                    return Err(CoreError::CleanedAway { gone, oldest });
                 }
                 read => self.take(read)?,
             }
@@ -159,7 +154,7 @@ async fn take_over(
     name: &SubscriptionName,
     id: Uuid,
     options: &SubscriptionOptions,
-) -> Result<(Taken<State>, bool), SubscriptionError> {
+) -> Result<(Taken<State>, bool), CoreError> {
     let (mut watch, mut has_waited) = (Watch::default(), false);
     loop {
         let of_type = |before: Option<&_>| {
@@ -170,9 +165,9 @@ async fn take_over(
             State::of_type(before, lake, name, options.subscription_type)
         };
         match cursor_object(lake, name).take(&mut watch, &holder(id), options.lease, of_type).await {
-            Err(SubscriptionError::Lease(LeaseError::Held { holder, .. })) => {
+            Err(CoreError::LeaseHeld { holder, .. }) => {
                 if options.subscription_type == SubscriptionType::Exclusive {
-                    return Err(SubscriptionError::Held { name: name.clone(), holder });
+                    return Err(CoreError::Held { name: name.clone(), holder });
                 }
                 has_waited = true;
                 sleep(POLL.min(options.lease / RENEWALS)).await;
@@ -188,7 +183,7 @@ async fn take_part(
     name: &SubscriptionName,
     id: Uuid,
     options: &SubscriptionOptions,
-) -> Result<Taken<State>, SubscriptionError> {
+) -> Result<Taken<State>, CoreError> {
     let own = member_object(lake, name, id);
     let new = |_: Option<&_>| State::of_type(None, lake, name, options.subscription_type);
     own.take(&mut Watch::default(), &holder(id), options.lease, new).await

@@ -17,10 +17,10 @@ use parquet::arrow::arrow_reader::{
 };
 use serde::Deserialize;
 
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::file_names::{version_of_entry, versions_of_compaction};
 use crate::log::lake::Lake;
-use crate::storage::ReadObserver;
+use crate::storage::{Cause, ReadObserver};
 
 /// What a log entry does to a data file, which is identified by a hash of its path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,13 +100,16 @@ impl Base {
         entries: &EntriesRead,
         lake: &Lake,
         segment: &LogSegment,
-    ) -> Result<Self, QueueError> {
+    ) -> Result<Self, CoreError> {
         let log = lake.prefix().child("_delta_log");
         let parts = segment.listed.checkpoint_parts.iter().filter(|_| segment.checkpoint_version.is_some());
         let mut left: Vec<_> = parts.map(|part| log.join(&part.filename)).collect();
         let mut files = HashSet::new();
-        let failed =
-            |part: &Path, detail: String| QueueError::Request { what: format!("reading {part}"), detail };
+        let failed = |part: &Path, detail: String| CoreError::Request {
+            what: format!("reading {part}"),
+            detail,
+            cause: Cause::Other,
+        };
         while let Some(part) = left.pop() {
             let Some(bytes) = lake.read_file(&part).await? else {
                 return Err(failed(&part, "it isn't there".to_owned()));

@@ -12,16 +12,16 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::lake::Lake;
 use crate::storage::Requests;
 use crate::table::open::LAST_CHECKPOINT;
 
 pub(crate) use recent_entries::RecentEntries;
-pub use write::make_checkpoint;
+pub(crate) use write::make_checkpoint;
 
 /// The result of making a checkpoint: the requests that were sent, and the error if it failed.
-pub type CheckpointAnswer = (Requests, Result<(), QueueError>);
+pub(crate) type CheckpointAnswer = (Requests, Result<(), CoreError>);
 
 /// How a checkpoint is made.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,7 +43,7 @@ impl Default for CheckpointOptions {
 }
 
 /// The version that `_last_checkpoint` names.
-pub(crate) async fn last_checkpoint(lake: &Lake) -> Result<Option<u64>, QueueError> {
+pub(crate) async fn last_checkpoint(lake: &Lake) -> Result<Option<u64>, CoreError> {
     let last = lake.read_file_twice(&lake.prefix().child("_delta_log").join(LAST_CHECKPOINT)).await?;
     Ok(last.and_then(|last| serde_json::from_slice::<serde_json::Value>(&last).ok()?["version"].as_u64()))
 }

@@ -14,7 +14,7 @@ use tokio::task::spawn_blocking;
 
 use super::data_files::{Base, EntriesRead};
 use super::{CheckpointAnswer, CheckpointOptions};
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::file_names::checkpoint_name;
 use crate::log::kernel::engine;
 use crate::log::lake::Lake;
@@ -26,9 +26,12 @@ use crate::table::ownership::{check_writable, delete};
 /// waits, not a commit.
 const NICE: i32 = 10;
 
-/// Makes the checkpoint of an existing version, on a thread, a runtime and connections of its own, which end with it. The
-/// table must be one that a producer would write to.
-pub async fn make_checkpoint(lake: &Lake, version: u64, options: CheckpointOptions) -> CheckpointAnswer {
+/// Makes the checkpoint of an existing version, on a thread, a runtime and connections of its own, which end with it.
+pub(crate) async fn make_checkpoint(
+    lake: &Lake,
+    version: u64,
+    options: CheckpointOptions,
+) -> CheckpointAnswer {
     let (done, answer) = oneshot::channel();
     let place = lake.clone();
     let thread = std::thread::Builder::new().name("checkpoint".to_owned());
@@ -43,7 +46,7 @@ pub async fn make_checkpoint(lake: &Lake, version: u64, options: CheckpointOptio
 }
 
 fn nothing(problem: String) -> CheckpointAnswer {
-    (Requests::default(), Err(QueueError::Checkpoint(problem)))
+    (Requests::default(), Err(CoreError::Checkpoint(problem)))
 }
 
 fn on_this_thread(
@@ -81,7 +84,7 @@ fn on_this_thread(
                     .await
                     .unwrap_or_else(|| {
                         lake.store().note_full();
-                        Err(QueueError::Checkpoint("the store has no room for it".to_owned()))
+                        Err(CoreError::Checkpoint("the store has no room for it".to_owned()))
                     }),
                 Err(error) => Err(error),
             };
@@ -102,7 +105,7 @@ async fn write(
     version: u64,
     options: CheckpointOptions,
     call: mpsc::Sender<()>,
-) -> Result<(), QueueError> {
+) -> Result<(), CoreError> {
     // The table may have been replaced since these entries were noted. Then its first entry differs too, and none is used.
     if let Some((&first, entry)) = options.entries.first_key_value()
         && lake.read_entry(first).await?.as_ref() == Some(entry)
@@ -120,11 +123,11 @@ async fn write(
     let written = lake.store().unless_stalled(what, written).await;
     let written = written.map_err(|outage| lake.stalled(what(), outage))?;
     let Err(error) = written? else { return take_back_if_stray(&lake, version, entry).await };
-    match error.downcast::<QueueError>() {
+    match error.downcast::<CoreError>() {
         Ok(error) => Err(*error),
         Err(error) => match lake.failed(what(), &*error) {
-            QueueError::Request { detail, .. } => {
-                Err(QueueError::Checkpoint(why_absent(&lake, version).await.unwrap_or(detail)))
+            CoreError::Request { detail, .. } => {
+                Err(CoreError::Checkpoint(why_absent(&lake, version).await.unwrap_or(detail)))
             }
             error => Err(error),
         },
@@ -133,7 +136,7 @@ async fn write(
 
 /// Deletes the checkpoint if its version is no longer `entry`. While this process was suspended, another table may have
 /// taken the place of its own, and readers of that one would take the checkpoint for its state.
-async fn take_back_if_stray(lake: &Lake, version: u64, entry: Option<ObjectMeta>) -> Result<(), QueueError> {
+async fn take_back_if_stray(lake: &Lake, version: u64, entry: Option<ObjectMeta>) -> Result<(), CoreError> {
     let Some(entry) = entry else { return Ok(()) };
     if lake.head(&lake.entry_key(version)).await?.is_some_and(|now| now.e_tag == entry.e_tag) {
         return Ok(());
@@ -141,7 +144,7 @@ async fn take_back_if_stray(lake: &Lake, version: u64, entry: Option<ObjectMeta>
     let log = lake.prefix().child("_delta_log");
     let keys = [LAST_CHECKPOINT, &checkpoint_name(version)].map(|name| Ok(log.join(name)));
     delete(lake, stream::iter(keys).boxed()).await?;
-    Err(QueueError::Checkpoint(format!("version {version} was deleted meanwhile")))
+    Err(CoreError::Checkpoint(format!("version {version} was deleted meanwhile")))
 }
 
 /// An error of the queue, or of the kernel, which may report a failed request as an error of its own.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::{StreamExt, stream};
 
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::MIN_RETENTION;
 use crate::log::lake::Lake;
 use crate::table::checkpoint::last_checkpoint;
@@ -17,7 +17,7 @@ use crate::table::ownership::delete;
 pub(super) const LONG_PAUSE: Duration = Duration::from_secs(MIN_RETENTION.as_secs() / 2);
 
 /// Whether a version lies before the checkpoint that a cleaned log begins with, whether it has an entry or not.
-pub(crate) async fn is_cleaned(lake: &Lake, version: u64) -> Result<bool, QueueError> {
+pub(crate) async fn is_cleaned(lake: &Lake, version: u64) -> Result<bool, CoreError> {
     // This GET mostly saves the LIST.
     if last_checkpoint(lake).await? <= Some(version) {
         return Ok(false);
@@ -29,7 +29,7 @@ pub(crate) async fn is_cleaned(lake: &Lake, version: u64) -> Result<bool, QueueE
 }
 
 /// Deletes an entry of ours if it is late. Consumers would begin with it and meet a gap.
-pub(crate) async fn take_back_if_late(lake: &Lake, version: u64) -> Result<(), QueueError> {
+pub(crate) async fn take_back_if_late(lake: &Lake, version: u64) -> Result<(), CoreError> {
     if let Some(oldest) = lake.oldest_checkpoint().await?.filter(|oldest| *oldest > version)
         && is_later(lake, version, oldest).await?
     {
@@ -39,7 +39,7 @@ pub(crate) async fn take_back_if_late(lake: &Lake, version: u64) -> Result<(), Q
 }
 
 /// Whether the entry of `version` was written well after that of `other`.
-async fn is_later(lake: &Lake, version: u64, other: u64) -> Result<bool, QueueError> {
+async fn is_later(lake: &Lake, version: u64, other: u64) -> Result<bool, CoreError> {
     let times =
         lake.written_ms(&lake.entry_key(version)).await?.zip(lake.written_ms(&lake.entry_key(other)).await?);
     Ok(times.is_some_and(|(ms, other_ms)| ms > other_ms + LONG_PAUSE.as_millis() as i64))

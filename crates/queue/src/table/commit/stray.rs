@@ -12,7 +12,7 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use super::{Committer, Fixed};
-use crate::error::QueueError;
+use crate::error::CoreError;
 use crate::log::entry::{Entry, LiveFile, StoredFile, Txn, commit_of_expired, commit_of_nothing};
 use crate::log::lake::Lake;
 use crate::random;
@@ -46,7 +46,7 @@ async fn try_to_mend(
     version: u64,
     entry: &Bytes,
     files: &[StoredFile],
-) -> Result<(), QueueError> {
+) -> Result<(), CoreError> {
     let (new, asked) = (Lake::new(lake.store(), lake.prefix().clone())?.bound(), Instant::now());
     if new.read_entry(version).await?.as_ref() != Some(entry) || !has_table(&new).await? {
         return Ok(());
@@ -59,7 +59,7 @@ async fn try_to_mend(
         return delete(&new, stream::iter([Ok(new.entry_key(version))]).boxed()).await.map(drop);
     }
     if !is_ours {
-        return Err(QueueError::ForeignTable(new.describe()));
+        return Err(CoreError::ForeignTable(new.describe()));
     }
     for file in files {
         if let Some((body, _)) = &file.upload {
@@ -82,7 +82,7 @@ async fn try_to_mend(
 
 /// Removes the files of the stray entry that are gone, and sets its transaction identifiers back: a program would take them
 /// for its progress in this table.
-async fn undo(lake: &Lake, version: u64, entry: &Bytes) -> Result<(), QueueError> {
+async fn undo(lake: &Lake, version: u64, entry: &Bytes) -> Result<(), CoreError> {
     let asked = Instant::now();
     let actions: Vec<Value> =
         serde_json::Deserializer::from_slice(entry).into_iter().map_while(Result::ok).collect();

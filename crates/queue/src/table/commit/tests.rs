@@ -1,7 +1,8 @@
 use super::*;
 use crate::log::entry::{EndOfStream, ProducerEpoch, commit_of_end};
+use crate::produce::producer::{Producer, ProducerOptions};
 use crate::storage::{Config, Store};
-use crate::{Producer, ProducerOptions};
+use crate::table::checkpoint::make_checkpoint;
 use s3mq_server::Server;
 
 async fn table() -> (Server, Lake) {
@@ -180,7 +181,7 @@ async fn a_refusal_is_final_and_names_the_version() {
     let lake = Lake::new(&Store::connect(config).await.unwrap(), "queue".parse().unwrap()).unwrap();
     let (commit_id, bytes) = entry();
     let error = Committer::after(lake, 1, Instant::now()).commit(bytes, commit_id).await.unwrap_err();
-    assert!(matches!(error, QueueError::Commit { version: 2, attempts: 1, .. }), "{error}");
+    assert!(matches!(error, CoreError::Commit { version: 2, attempts: 1, .. }), "{error}");
     server.shutdown().await;
 }
 
@@ -190,7 +191,7 @@ async fn cleaned_meanwhile(lake: &Lake) {
     for _ in 0..3 {
         Producer::open(lake, ProducerOptions::default()).await.unwrap().finish().await.unwrap();
     }
-    crate::make_checkpoint(lake, 4, Default::default()).await.1.unwrap();
+    make_checkpoint(lake, 4, Default::default()).await.1.unwrap();
     for version in 0..4 {
         let path = object_store::path::Path::from(format!("queue/_delta_log/{version:020}.json"));
         lake.store().objects().delete(&path).await.unwrap();
@@ -217,14 +218,14 @@ async fn a_commit_that_may_have_been_cleaned_away_is_not_sent_again() {
 async fn versions_that_a_cleanup_left_are_read_before_a_commit() {
     struct Noting(Fixed, Vec<u64>);
     impl Proposal for Noting {
-        type Error = QueueError;
+        type Error = CoreError;
         fn commit_id(&self) -> Uuid {
             self.0.commit_id()
         }
         fn entry(&self) -> Bytes {
             self.0.entry()
         }
-        fn passed(&mut self, version: u64, _entry: &Entry) -> Result<(), QueueError> {
+        fn passed(&mut self, version: u64, _entry: &Entry) -> Result<(), CoreError> {
             self.1.push(version);
             Ok(())
         }
@@ -249,7 +250,7 @@ async fn a_commit_below_a_cleaned_log_is_never_acknowledged() {
     assert!(matches!(lake.write_entry(2, bytes, commit_id).await.unwrap(), (Written::Yes, 1)));
     committer.stale_after = Duration::ZERO;
     let error = committer.landed(Instant::now(), 0).await.unwrap_err();
-    assert!(matches!(error, QueueError::Commit { version: 2, attempts: 1, .. }), "{error}");
+    assert!(matches!(error, CoreError::Commit { version: 2, attempts: 1, .. }), "{error}");
     assert!(error.to_string().contains("cleaned"), "{error}");
 }
 
@@ -263,7 +264,7 @@ async fn a_commit_below_a_checkpoint_is_never_acknowledged() {
         for _ in 0..others {
             Producer::open(&lake, ProducerOptions::default()).await.unwrap().finish().await.unwrap();
         }
-        crate::make_checkpoint(&lake, 1 + others, Default::default()).await.1.unwrap();
+        make_checkpoint(&lake, 1 + others, Default::default()).await.1.unwrap();
         for version in 0..=1 + others {
             let path = object_store::path::Path::from(format!("queue/_delta_log/{version:020}.json"));
             lake.store().objects().delete(&path).await.unwrap();
@@ -281,7 +282,7 @@ async fn a_commit_below_a_checkpoint_is_never_acknowledged() {
 async fn the_first_commit_after_a_checkpoint_stands() {
     use object_store::ObjectStoreExt;
     let (_server, lake) = table().await;
-    crate::make_checkpoint(&lake, 1, Default::default()).await.1.unwrap();
+    make_checkpoint(&lake, 1, Default::default()).await.1.unwrap();
     for version in 0..=1 {
         let path = object_store::path::Path::from(format!("queue/_delta_log/{version:020}.json"));
         lake.store().objects().delete(&path).await.unwrap();
@@ -337,6 +338,6 @@ async fn a_table_that_is_gone_gets_no_stray_version() {
     }
     let (commit_id, bytes) = entry();
     let error = committer.commit(bytes, commit_id).await.unwrap_err();
-    assert!(matches!(error, QueueError::MadeAnew { known: 1, .. }), "{error}");
+    assert!(matches!(error, CoreError::MadeAnew { known: 1, .. }), "{error}");
     assert!(versions(&lake).await.is_empty());
 }

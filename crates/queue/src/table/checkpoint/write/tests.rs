@@ -8,9 +8,10 @@ use serde_json::json;
 
 use super::*;
 use crate::produce::checkpointer::CheckpointOutcome;
-use crate::produce::preload::preload;
+use crate::produce::preload::{Writers, preload};
+use crate::produce::producer::{Producer, ProducerOptions};
 use crate::storage::{Config, Purpose, Store};
-use crate::{Batch, Notice, PreloadOptions, Producer, ProducerOptions};
+use crate::{Batch, Notice, PreloadOptions};
 use s3mq_clock::Anchor;
 use s3mq_server::Server;
 
@@ -93,7 +94,8 @@ async fn age(lake: &Lake, versions: u64) {
         append_to_existing: false,
         anchor: Anchor::now(),
     };
-    preload(lake, options, || Some(b"1".to_vec()), |_| {}).await.unwrap();
+    let writers = Writers { producers: 1.try_into().unwrap(), group_commit: false };
+    preload(lake, options, writers, || Some(b"1".to_vec()), |_| {}).await.unwrap();
 }
 
 /// Deletes the entries before a version, as a cleanup of the log does.
@@ -141,7 +143,7 @@ async fn a_checkpoint_that_would_lack_files_does_not_appear() {
         let (engine, snapshot) = (place.log().engine(None), snapshot(&place, Some(14)).unwrap());
         write_counted(&place, engine.as_ref(), snapshot, &entries)
     });
-    let error = refused.await.unwrap().unwrap_err().downcast::<QueueError>().unwrap();
+    let error = refused.await.unwrap().unwrap_err().downcast::<CoreError>().unwrap();
     assert!(error.to_string().contains("4 of the table's 14 data files; nothing was written"), "{error}");
     assert_eq!(log_of(&lake).await, before);
 }

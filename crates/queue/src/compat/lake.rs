@@ -1,0 +1,79 @@
+//! The place of a table.
+
+use super::QueueError;
+use crate::consume::start_at::{ResolvedStart, StartAt};
+use crate::log::lake::{self, Discovery};
+use crate::queue::Queue;
+use crate::storage::{Prefix, Store};
+
+/// The place of a table: a store and a prefix. The table need not exist yet. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Lake {
+    pub(super) inner: lake::Lake,
+    pub(super) with_keys: bool,
+}
+
+impl Lake {
+    /// The table at `prefix` in the store's bucket. Sends no request. Fails if bucket and prefix don't make a valid URL.
+    pub fn new(store: &Store, prefix: Prefix) -> Result<Self, QueueError> {
+        Ok(Self { inner: lake::Lake::new(store, prefix)?, with_keys: false })
+    }
+
+    /// The same place, bound to the first table that is opened with the returned value or its clones. Opening another table
+    /// with them fails with [`QueueError::MadeAnew`]. If this one is bound already, they share the table.
+    #[must_use]
+    pub fn bound(&self) -> Self {
+        Self { inner: self.inner.bound(), ..*self }
+    }
+
+    /// The id of the table that it is [bound](Lake::bound) to, once one was opened. Store it with any position in the table.
+    pub fn table_id(&self) -> Option<&str> {
+        self.inner.table_id()
+    }
+
+    /// The same table, for consumers and producers that poll even if the store has notifications.
+    #[must_use]
+    pub fn without_notifications(&self) -> Self {
+        Self { inner: self.inner.without_notifications(), ..*self }
+    }
+
+    /// The same table, for consumers and subscriptions that also read the keys of messages, which takes longer.
+    #[must_use]
+    pub fn with_keys(&self) -> Self {
+        Self { with_keys: true, ..self.clone() }
+    }
+
+    /// How the consumers that were opened with this value or its clones have found their versions so far.
+    pub fn discovery(&self) -> Discovery {
+        self.inner.discovery()
+    }
+
+    /// The store the table is on.
+    pub fn store(&self) -> &Store {
+        self.inner.store()
+    }
+
+    /// The table's URL, for logs and errors.
+    pub fn describe(&self) -> String {
+        self.inner.describe()
+    }
+}
+
+impl StartAt {
+    /// Searches the log if this is a time or an age, in about 15 round trips for 100,000 versions. Otherwise it sends no
+    /// request.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn resolve(self, lake: &Lake) -> Result<ResolvedStart, QueueError> {
+        Ok(self.locate(&lake.inner).await?)
+    }
+}
+
+impl Queue {
+    /// For the `s3mq` command, which connects and runs the preflight by itself.
+    #[doc(hidden)]
+    pub fn of_checked(lake: Lake) -> Self {
+        Self::from_checked(lake.inner)
+    }
+}

@@ -1,0 +1,48 @@
+//! The low-level API as it was released: frozen options and errors, and wrappers that convert to and from the private ones.
+//! The rest of the crate doesn't use it.
+
+/// Makes `Self` of the listed fields of a struct, and of what follows the semicolon.
+macro_rules! with_fields {
+    ($from:ident => $($field:ident),*; $($rest:tt)*) => {{
+        #[allow(clippy::needless_update, reason = "private options gain fields")]
+        let options = Self { $($field: $from.$field,)* $($rest)* };
+        options
+    }};
+    ($from:expr => $($fields:tt)*) => {{
+        let from = $from;
+        with_fields!(from => $($fields)*)
+    }};
+}
+
+mod consumer;
+mod errors;
+mod lake;
+mod producer;
+pub(crate) mod storage;
+mod subscription;
+mod tables;
+
+use std::sync::OnceLock;
+
+pub use self::consumer::*;
+pub use self::errors::*;
+pub use self::lake::*;
+pub use self::producer::*;
+pub use self::subscription::*;
+pub use self::tables::*;
+use crate::storage::remedy::{Remedy, Wording};
+
+static WORDING: OnceLock<Wording> = OnceLock::new();
+
+impl Remedy {
+    /// Has the errors of this process name the program's own settings, such as its command-line options. An error is worded
+    /// when it arises, so call this first. Only the first call counts.
+    pub fn set_wording(wording: fn(Remedy) -> Option<&'static str>) {
+        let _ = WORDING.set(wording);
+    }
+
+    /// Its words where a connection has none of its own.
+    pub(crate) fn default_words(self) -> &'static str {
+        WORDING.get().and_then(|wording| wording(self)).unwrap_or(self.library_words())
+    }
+}

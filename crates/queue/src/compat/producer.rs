@@ -1,0 +1,248 @@
+//! Producers.
+
+use std::fmt;
+use std::num::NonZeroU16;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use s3mq_clock::Anchor;
+use tokio::sync::{mpsc, watch};
+
+use super::{CheckpointAnswer, Lake, QueueError};
+use crate::data::batch::Batch;
+use crate::data::columns::OptionalColumn;
+use crate::data::parquet_file::DataFormat;
+use crate::error::CoreError;
+use crate::log::entry::ProducerEpoch;
+use crate::produce::cadence::Cadence;
+use crate::produce::checkpointer::CheckpointHook;
+use crate::produce::notice::Notice;
+use crate::produce::preload::{self, PreloadOptions, Preloaded, Writers};
+use crate::produce::producer::{self, Appended};
+use crate::produce::transactional_producer::{self, Transaction};
+use crate::queue::ProducerBuilder;
+use crate::table::checkpoint::CheckpointOptions;
+
+/// How a producer works.
+#[derive(Clone, Debug)]
+pub struct ProducerOptions {
+    /// The producer's id; its rows carry it.
+    pub producer_id: i32,
+    /// How data files are written.
+    pub data_format: DataFormat,
+    /// The optional columns that its messages have.
+    pub columns: Vec<OptionalColumn>,
+    /// How many batches may be encoding, uploading or waiting for their commit. [`Producer::append`] waits if there are
+    /// more.
+    pub max_inflight_batches: usize,
+    /// The clock of the stamps.
+    pub anchor: Anchor,
+    /// The least number of versions from one checkpoint to the next; in an old table it is a twentieth of its versions.
+    /// With 0, none are made. The producer that commits such a version makes the checkpoint.
+    pub checkpoint_interval: u64,
+    /// Where checkpoints are made.
+    pub checkpoint_by: CheckpointBy,
+    /// Turns group commit on: the producers of the table that use it share commits, and one of them commits the data files
+    /// of all. The value is their commit interval, in which each of them has data files to commit about once: best at
+    /// its multiples of Unix time. Data files that a producer has stored may be committed by another one after it failed or
+    /// was killed.
+    pub group_commit: Option<Duration>,
+    /// Whether to write to a table that s3mq didn't create, and to create a table where there are files of others.
+    pub append_to_existing: bool,
+    /// Where each commit and each checkpoint is reported.
+    pub notices: Option<mpsc::UnboundedSender<Notice>>,
+}
+
+impl Default for ProducerOptions {
+    fn default() -> Self {
+        with_fields! {
+            producer::ProducerOptions::default() =>
+            producer_id, data_format, columns, max_inflight_batches, anchor, checkpoint_interval,
+            group_commit, append_to_existing, notices;
+            checkpoint_by: CheckpointBy::Thread
+        }
+    }
+}
+
+impl From<ProducerOptions> for producer::ProducerOptions {
+    fn from(options: ProducerOptions) -> Self {
+        with_fields! {
+            options =>
+            producer_id, data_format, columns, max_inflight_batches, anchor, checkpoint_interval,
+            group_commit, append_to_existing, notices;
+            checkpoint_hook: options.checkpoint_by.into_hook(), ..Self::default()
+        }
+    }
+}
+
+/// Where a producer's checkpoints are made.
+#[derive(Clone, Default)]
+pub enum CheckpointBy {
+    /// On a thread of this process, whose memory use grows by what that takes.
+    #[default]
+    Thread,
+    /// By this function, which does the same as [`make_checkpoint`](crate::make_checkpoint), in a process of its own for example. Its future may be
+    /// dropped before it is finished.
+    Other(Arc<dyn Fn(u64, CheckpointOptions) -> BoxFuture<'static, CheckpointAnswer> + Send + Sync>),
+}
+
+impl fmt::Debug for CheckpointBy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("CheckpointBy")
+    }
+}
+
+impl CheckpointBy {
+    fn into_hook(self) -> Option<CheckpointHook> {
+        let Self::Other(make) = self else { return None };
+        let convert = |(requests, made): CheckpointAnswer| {
+            (requests, made.map_err(|error| CoreError::Checkpoint(error.to_string())))
+        };
+        Some(CheckpointHook(Arc::new(move |version, options| make(version, options).map(convert).boxed())))
+    }
+}
+
+impl ProducerBuilder {
+    /// For the `s3mq` command, which makes checkpoints in processes of their own.
+    #[doc(hidden)]
+    pub fn checkpoint_by(mut self, by: CheckpointBy) -> Self {
+        self.options.checkpoint_hook = by.into_hook();
+        self
+    }
+}
+
+/// Appends messages to a queue, as one epoch. Call [`Producer::finish`] at the end. If the producer is dropped instead, it
+/// commits the rest and the end of the stream in the background: errors go unnoticed, and the end of the runtime cuts it
+/// off.
+#[derive(Debug)]
+pub struct Producer(producer::Producer);
+
+impl Producer {
+    /// Opens the table for appending, and creates it if it doesn't exist. Fails if the store fails or we may not write to
+    /// the table.
+    pub async fn open(lake: &Lake, options: ProducerOptions) -> Result<Self, QueueError> {
+        Ok(Self(producer::Producer::open(&lake.inner, options.into()).await?))
+    }
+
+    /// The producer's id and its epoch.
+    pub fn epoch(&self) -> ProducerEpoch {
+        self.0.epoch()
+    }
+
+    /// How long it took to open the table, without creating it.
+    pub fn cold_open(&self) -> Duration {
+        self.0.cold_open()
+    }
+
+    /// How many of its batches are committed or being committed; with group commit, how many are stored. Append a batch
+    /// once all earlier ones are counted here. Otherwise it only waits for them, while messages that it could have included
+    /// wait for the next batch.
+    pub fn committing(&self) -> watch::Receiver<u64> {
+        self.0.committing()
+    }
+
+    /// How many of its batches are committed.
+    pub fn committed(&self) -> watch::Receiver<u64> {
+        self.0.committed()
+    }
+
+    /// Hands a batch over, which becomes one data file. Returns once the pipeline has taken it, before it is committed. If
+    /// an earlier batch failed, returns the error that ended the pipeline. Cancel safe: a call that is dropped appends
+    /// nothing.
+    pub async fn append(&mut self, batch: Batch) -> Result<(), QueueError> {
+        Ok(self.0.append(batch).await?)
+    }
+
+    /// Commits what was appended and the end of the stream, checks that the log still has these commits, and returns the
+    /// totals. Fails with the error that ended the pipeline, or with [`QueueError::Vanished`] if the log was deleted
+    /// meanwhile.
+    pub async fn finish(self) -> Result<Appended, QueueError> {
+        Ok(self.0.finish().await?)
+    }
+}
+
+impl Cadence {
+    /// How many of a producer's batches are far enough for the next one to be closed.
+    pub fn far_enough(producer: &Producer, interval: Duration, is_in_group: bool) -> watch::Receiver<u64> {
+        Self::progress(&producer.0, interval, is_in_group)
+    }
+}
+
+/// Appends batches one after the other, each with transaction identifiers.
+///
+/// Of two programs that use the same `app_id`, the second to commit gets [`QueueError::TxnConflict`] and adds nothing to the
+/// table. So a program that was frozen while another took its work over does no harm.
+#[derive(Debug)]
+pub struct TransactionalProducer(transactional_producer::TransactionalProducer);
+
+impl TransactionalProducer {
+    /// Opens the table for appending, and creates it if there is none. Each append is one commit: `max_inflight_batches`,
+    /// `group_commit` and [`Notice::Committed`](crate::Notice::Committed) don't apply.
+    ///
+    /// # Errors
+    /// When the store fails, or we may not write to the table.
+    pub async fn open(lake: &Lake, options: ProducerOptions) -> Result<Self, QueueError> {
+        Ok(Self(transactional_producer::TransactionalProducer::open(&lake.inner, options.into()).await?))
+    }
+
+    /// The current versions of these transaction identifiers; `None` for one that was never set. Reads the log, unless they
+    /// are known.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn last_txns<const N: usize>(
+        &mut self,
+        app_ids: [&str; N],
+    ) -> Result<[Option<i64>; N], QueueError> {
+        Ok(self.0.last_txns(app_ids).await?)
+    }
+
+    /// Commits a batch as one data file, together with these transaction identifiers. Returns the version, which is durable
+    /// by then. With an empty batch, it only sets the identifiers.
+    ///
+    /// # Errors
+    /// [`QueueError::TxnConflict`] if an identifier isn't at the expected version, or another program sets it meanwhile; nothing
+    /// is committed then. After any other error, the batch may be committed or not: [`TransactionalProducer::last_txns`] says
+    /// which.
+    pub async fn append(
+        &mut self,
+        batch: Batch,
+        transactions: &[Transaction<'_>],
+    ) -> Result<u64, QueueError> {
+        Ok(self.0.append(batch, transactions).await?)
+    }
+
+    /// Commits the end of the stream, for consumers that wait for it.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn finish(self) -> Result<(), QueueError> {
+        Ok(self.0.finish().await?)
+    }
+}
+
+/// Adds versions to a table, which is created if it doesn't exist. `message` returns the message of each version, or `None`
+/// to end early; versions in flight are finished then. `report` gets the number of versions added so far. Fails if the
+/// store fails, we may not write to the table, another writer does, or a checkpoint can't be made.
+pub async fn preload(
+    lake: &Lake,
+    options: PreloadOptions,
+    message: impl FnMut() -> Option<Vec<u8>>,
+    report: impl FnMut(u64),
+) -> Result<Preloaded, QueueError> {
+    preload_as(lake, options, Writers { producers: NonZeroU16::MIN, group_commit: false }, message, report)
+        .await
+}
+
+/// Like [`preload`], but leaves the files and entries that these writers would.
+pub async fn preload_as(
+    lake: &Lake,
+    options: PreloadOptions,
+    writers: Writers,
+    message: impl FnMut() -> Option<Vec<u8>>,
+    report: impl FnMut(u64),
+) -> Result<Preloaded, QueueError> {
+    Ok(preload::preload(&lake.inner, options, writers, message, report).await?)
+}

@@ -1,0 +1,116 @@
+//! The calls of `storage` that can fail.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use object_store::path::Path;
+use tokio::sync::mpsc;
+
+use super::{LeaseError, StorageError};
+use crate::lease::Lease;
+use crate::storage::remedy::Wording;
+use crate::storage::{self, Admin, Config, Needs, Prefix, RoundTrip, Settings, Store, Trip};
+
+impl Store {
+    /// Builds the clients. Sends nothing to the store, but may ask the AWS default chain for credentials. Fails if no
+    /// credentials can be found, or if a client refuses the configuration.
+    pub async fn connect(config: Config) -> Result<Self, StorageError> {
+        Self::connect_with_wording(config, |_| None).await
+    }
+
+    /// For the `s3mq` command, whose errors name its flags.
+    #[doc(hidden)]
+    pub async fn connect_with_wording(config: Config, wording: Wording) -> Result<Self, StorageError> {
+        Ok(Self::connect_with(Settings { config, wording }, Arc::default(), None).await?)
+    }
+}
+
+impl Admin {
+    /// Lists one key below `prefix` to check that the store answers, accepts the credentials and has the bucket; the error
+    /// says what to do. A HEAD of the bucket wouldn't do: its answer has no body that says what is wrong.
+    pub async fn probe(&self, prefix: &Prefix) -> Result<(), StorageError> {
+        Ok(self.diagnose(prefix).await?)
+    }
+
+    /// Creates the bucket, unless it exists and is ours. Fails if the store refuses.
+    pub async fn create_bucket(&self) -> Result<(), StorageError> {
+        Ok(self.ensure_bucket().await?)
+    }
+}
+
+impl Lease {
+    /// Takes the lease at `key` for `duration`; `holder` is shown to others. If another process holds it, waits until that
+    /// one renews it, which is an error, or the lease runs out.
+    ///
+    /// # Errors
+    /// See [`LeaseError`]; never [`LeaseError::Superseded`].
+    pub async fn acquire(
+        store: &Store,
+        key: Path,
+        holder: &str,
+        duration: Duration,
+    ) -> Result<Self, LeaseError> {
+        Ok(Self::take(store, key, holder, duration).await?)
+    }
+}
+
+/// Checks with objects below `prefix` that the store does what the queue depends on. Reports each check that succeeds, and
+/// fails at the first one that doesn't. Returns whether the bucket is versioned: deleted objects then stay as old versions
+/// behind delete markers.
+pub async fn preflight(
+    store: &Store,
+    prefix: &Prefix,
+    report: impl FnMut(&'static str),
+) -> Result<bool, StorageError> {
+    preflight_for(Needs::Delete, store, prefix, report).await
+}
+
+/// Like [`preflight`], but it is no failure if the store denies what isn't needed.
+pub async fn preflight_for(
+    needs: Needs,
+    store: &Store,
+    prefix: &Prefix,
+    mut report: impl FnMut(&'static str),
+) -> Result<bool, StorageError> {
+    // Through a channel, since `report` need not be `Send`.
+    let (sender, mut passed) = mpsc::unbounded_channel();
+    let checks = storage::check_store(needs, store, prefix, Box::new(move |check| _ = sender.send(check)));
+    let reports = async {
+        while let Some(check) = passed.recv().await {
+            report(check);
+        }
+    };
+    Ok(futures::future::join(checks, reports).await.0?)
+}
+
+/// Whether a PUT with `If-Match` creates an object that isn't there, as on MinIO before September 2025. Deleting an object
+/// then doesn't keep its last writer from writing it again. Fails if the object can't be deleted again.
+pub async fn if_match_creates(store: &Store, prefix: &Prefix) -> Result<bool, StorageError> {
+    Ok(storage::check_if_match(store, prefix).await?)
+}
+
+/// Measures `count` round trips of each request the queue makes, one after the other over warm connections, with bodies of
+/// `body_bytes` (the conditional PUT's is a single byte). Returns `None` if `stop` completes first. Deletes what it wrote.
+/// Fails if the store refuses any of the requests.
+pub async fn round_trips(
+    store: &Store,
+    prefix: &Prefix,
+    count: usize,
+    body_bytes: usize,
+    stop: impl Future<Output = ()>,
+) -> Result<Option<Vec<RoundTrip>>, StorageError> {
+    let trips = [Trip::Put, Trip::ConditionalPut, Trip::Get, Trip::AbsentGet, Trip::List];
+    round_trips_of(&trips, store, prefix, count, body_bytes, stop).await
+}
+
+/// Like [`round_trips`], for these trips.
+pub async fn round_trips_of(
+    trips: &[Trip],
+    store: &Store,
+    prefix: &Prefix,
+    count: usize,
+    body_bytes: usize,
+    stop: impl Future<Output = ()>,
+) -> Result<Option<Vec<RoundTrip>>, StorageError> {
+    Ok(storage::measure_round_trips(trips, store, prefix, count, body_bytes, stop).await?)
+}
