@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use object_store::path::Path;
 use s3mq_clock::boottime_ns;
 use tokio::sync::{mpsc, oneshot, watch::Sender};
@@ -144,15 +145,17 @@ struct LeaseStatus {
 
 impl Lease {
     /// Takes the lease at `key` for `duration`; `holder` is shown to others.
-    pub(crate) async fn take(
-        store: &Store,
+    pub(crate) fn take<'a>(
+        store: &'a Store,
         key: Path,
-        holder: &str,
+        holder: &'a str,
         duration: Duration,
-    ) -> Result<Self, CoreError> {
-        let (object, mut watch) = (LeaseObject::<()>::new(store, key), Watch::default());
-        let taken = object.take(&mut watch, holder, duration, |_| Ok(()));
-        Ok(taken.await?.keep(duration, || ()))
+    ) -> BoxFuture<'a, Result<Self, CoreError>> {
+        Box::pin(async move {
+            let (object, mut watch) = (LeaseObject::<()>::new(store, key), Watch::default());
+            let taken = object.take(&mut watch, holder, duration, |_| Ok(()));
+            Ok(taken.await?.keep(duration, || ()))
+        })
     }
 
     /// Grows with each holder. Of two processes that believe they hold the lease, the one with the lower generation is

@@ -4,6 +4,7 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 
 use super::checkpointer::Checkpointer;
 use super::producer::{ProducerOptions, check_batch};
@@ -98,87 +99,97 @@ impl TransactionalProducer {
     }
 
     /// Commits a batch as one data file, together with these transaction identifiers.
-    pub(crate) async fn append(
-        &mut self,
+    pub(crate) fn append<'a>(
+        &'a mut self,
         mut batch: Batch,
-        transactions: &[Transaction<'_>],
-    ) -> Result<u64, CoreError> {
-        check_batch(&batch, &self.options.columns)?;
-        if batch.is_empty() && transactions.is_empty() {
-            return Err(CoreError::Batch(
-                "is empty, and there is no transaction identifier to set".to_owned(),
-            ));
-        }
-        let (lake, anchor) = (self.lake.clone(), self.options.anchor.clone());
-        let mut table = self.take_table().await?;
-        table.look_up(&lake, &transactions.iter().map(|one| one.app_id).collect::<Vec<_>>()).await?;
-        if let Some(other) = transactions.iter().find(|one| table.last[one.app_id] != one.expected) {
-            return Err(conflict(&lake, other.app_id));
-        }
-        batch.sealed_us.get_or_insert_with(|| anchor.now_us());
-        let (rows, mut files) = (batch.len() as u64, Vec::new());
-        if rows > 0 {
-            let format = self.options.data_format;
-            let stored = store_batch(
-                lake.without_hedging(),
-                table.by,
-                format,
-                anchor.clone(),
-                table.appended,
-                batch,
-                Naming::Random,
-            );
-            files.push(stored.await?);
-        }
-        let of_txn = |one: &Transaction<'_>| Txn { app_id: one.app_id.to_owned(), version: one.next };
-        let (commit_id, ours) = (random::id(), transactions.iter().map(of_txn).collect::<Vec<_>>());
-        let inner = Append { commit_id, sent_us: anchor.now_us(), files };
-        let mut once = TxnProposal { lake: &lake, inner, transactions: &ours, last: &mut table.last };
-        table.version = table.committer.commit_proposal(&mut once).await?.version;
-        table.appended += rows;
-        table.last.extend(ours.into_iter().map(|txn| (txn.app_id, Some(txn.version))));
-        self.checkpoints.committed(table.version);
-        Ok(self.table.insert(table).version)
+        transactions: &'a [Transaction<'a>],
+    ) -> BoxFuture<'a, Result<u64, CoreError>> {
+        Box::pin(async move {
+            check_batch(&batch, &self.options.columns)?;
+            if batch.is_empty() && transactions.is_empty() {
+                return Err(CoreError::Batch(
+                    "is empty, and there is no transaction identifier to set".to_owned(),
+                ));
+            }
+            let (lake, anchor) = (self.lake.clone(), self.options.anchor.clone());
+            let mut table = self.take_table().await?;
+            table.look_up(&lake, &transactions.iter().map(|one| one.app_id).collect::<Vec<_>>()).await?;
+            if let Some(other) = transactions.iter().find(|one| table.last[one.app_id] != one.expected) {
+                return Err(conflict(&lake, other.app_id));
+            }
+            batch.sealed_us.get_or_insert_with(|| anchor.now_us());
+            let (rows, mut files) = (batch.len() as u64, Vec::new());
+            if rows > 0 {
+                let format = self.options.data_format;
+                let stored = store_batch(
+                    lake.without_hedging(),
+                    table.by,
+                    format,
+                    anchor.clone(),
+                    table.appended,
+                    batch,
+                    Naming::Random,
+                );
+                files.push(stored.await?);
+            }
+            let of_txn = |one: &Transaction<'_>| Txn { app_id: one.app_id.to_owned(), version: one.next };
+            let (commit_id, ours) = (random::id(), transactions.iter().map(of_txn).collect::<Vec<_>>());
+            let inner = Append { commit_id, sent_us: anchor.now_us(), files };
+            let mut once = TxnProposal { lake: &lake, inner, transactions: &ours, last: &mut table.last };
+            table.version = table.committer.commit_proposal(&mut once).await?.version;
+            table.appended += rows;
+            table.last.extend(ours.into_iter().map(|txn| (txn.app_id, Some(txn.version))));
+            self.checkpoints.committed(table.version);
+            Ok(self.table.insert(table).version)
+        })
     }
 
     /// Commits the end of the stream, for consumers that wait for it.
-    pub(crate) async fn finish(mut self) -> Result<(), CoreError> {
-        let (mut table, commit_id) = (self.take_table().await?, random::id());
-        let end = EndOfStream { by: table.by, count: table.appended, committed_us: None, version: 0 };
-        let entry = commit_of_end(commit_id, end, self.options.anchor.now_us());
-        table.committer.commit(Bytes::from(entry), commit_id).await?;
-        self.checkpoints.finish().await;
-        Ok(())
+    pub(crate) fn finish(mut self) -> BoxFuture<'static, Result<(), CoreError>> {
+        Box::pin(async move {
+            let (mut table, commit_id) = (self.take_table().await?, random::id());
+            let end = EndOfStream { by: table.by, count: table.appended, committed_us: None, version: 0 };
+            let entry = commit_of_end(commit_id, end, self.options.anchor.now_us());
+            table.committer.commit(Bytes::from(entry), commit_id).await?;
+            self.checkpoints.finish().await;
+            Ok(())
+        })
     }
 }
 
 impl Table {
     /// Makes sure that `last` has the versions of these.
-    async fn look_up(&mut self, lake: &Lake, app_ids: &[&str]) -> Result<(), CoreError> {
-        let unknown = |last: &HashMap<_, _>| -> Vec<String> {
-            let unknown = app_ids.iter().filter(|app_id| !last.contains_key(**app_id));
-            unknown.map(|app_id| (*app_id).to_owned()).collect()
-        };
-        // Mostly, one of the newest entries has them all. The kernel would fetch many at once.
-        let mut version = self.version;
-        while !unknown(&self.last).is_empty()
-            && version > self.version.saturating_sub(NEWEST_ENTRIES)
-            && let Some(entry) = lake.read_entry(version).await?
-        {
-            let entry = Entry::parse(&entry).map_err(|detail| CoreError::BadEntry { version, detail })?;
-            for txn in entry.transactions {
-                self.last.entry(txn.app_id.clone()).or_insert(txn.value());
+    fn look_up<'a>(
+        &'a mut self,
+        lake: &'a Lake,
+        app_ids: &'a [&'a str],
+    ) -> BoxFuture<'a, Result<(), CoreError>> {
+        Box::pin(async move {
+            let unknown = |last: &HashMap<_, _>| -> Vec<String> {
+                let unknown = app_ids.iter().filter(|app_id| !last.contains_key(**app_id));
+                unknown.map(|app_id| (*app_id).to_owned()).collect()
+            };
+            // Mostly, one of the newest entries has them all. The kernel would fetch many at once.
+            let mut version = self.version;
+            while !unknown(&self.last).is_empty()
+                && version > self.version.saturating_sub(NEWEST_ENTRIES)
+                && let Some(entry) = lake.read_entry(version).await?
+            {
+                let entry = Entry::parse(&entry).map_err(|detail| CoreError::BadEntry { version, detail })?;
+                for txn in entry.transactions {
+                    self.last.entry(txn.app_id.clone()).or_insert(txn.value());
+                }
+                version -= 1;
             }
-            version -= 1;
-        }
-        let unknown = unknown(&self.last);
-        if !unknown.is_empty() {
-            let found = last_transactions(lake, self.version, unknown.iter().cloned().collect()).await?;
-            self.last.extend(unknown.into_iter().map(|app_id| {
-                let version = found.get(&app_id).copied();
-                (app_id, version)
-            }));
-        }
-        Ok(())
+            let unknown = unknown(&self.last);
+            if !unknown.is_empty() {
+                let found = last_transactions(lake, self.version, unknown.iter().cloned().collect()).await?;
+                self.last.extend(unknown.into_iter().map(|app_id| {
+                    let version = found.get(&app_id).copied();
+                    (app_id, version)
+                }));
+            }
+            Ok(())
+        })
     }
 }

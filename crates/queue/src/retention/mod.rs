@@ -19,6 +19,7 @@ mod vacuum;
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
 use self::append_only::open_for_removal;
@@ -90,29 +91,36 @@ const ENTRIES_A_CONNECTION: u64 = 64;
 const MAX_CONNECTIONS: u64 = 128;
 
 /// Does one round on a table that s3mq created.
-pub(crate) async fn maintain(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, CoreError> {
-    let lake = &lake.bound();
-    let opened = open(lake).await?;
-    check_writable(lake, &opened.protocol, &opened.metadata, false).await?;
-    let holder = format!("process {}", std::process::id());
-    let lease = Lease::take(lake.store(), lake.prefix().join(MAINTAINER), &holder, LEASE);
-    let Some(lease) = lake.store().unless_full(lease).await else {
-        return Err(make_room(lake, &opened, options).await?);
-    };
-    let lease = lease.map_err(|error| match error {
-        CoreError::LeaseHeld { holder, .. } => lake.cannot("maintain", format!("{holder} does so already")),
-        error => lake.cannot("maintain", error.to_string()),
-    })?;
-    let maintained = tokio::select! {
-        biased;
-        maintained = lake.store().unless_full(round(lake, options)) => match maintained {
-            Some(maintained) => maintained,
-            None => make_room(lake, &opened, options).await.and_then(Err),
-        },
-        holder = lease.superseded() => Err(lake.cannot("maintain", format!("{holder} has taken over"))),
-    };
-    lease.release().await;
-    maintained
+pub(crate) fn maintain<'a>(
+    lake: &'a Lake,
+    options: &'a RetentionOptions,
+) -> BoxFuture<'a, Result<Maintained, CoreError>> {
+    Box::pin(async move {
+        let lake = &lake.bound();
+        let opened = open(lake).await?;
+        check_writable(lake, &opened.protocol, &opened.metadata, false).await?;
+        let holder = format!("process {}", std::process::id());
+        let lease = Lease::take(lake.store(), lake.prefix().join(MAINTAINER), &holder, LEASE);
+        let Some(lease) = lake.store().unless_full(lease).await else {
+            return Err(make_room(lake, &opened, options).await?);
+        };
+        let lease = lease.map_err(|error| match error {
+            CoreError::LeaseHeld { holder, .. } => {
+                lake.cannot("maintain", format!("{holder} does so already"))
+            }
+            error => lake.cannot("maintain", error.to_string()),
+        })?;
+        let maintained = tokio::select! {
+            biased;
+            maintained = lake.store().unless_full(round(lake, options)) => match maintained {
+                Some(maintained) => maintained,
+                None => make_room(lake, &opened, options).await.and_then(Err),
+            },
+            holder = lease.superseded() => Err(lake.cannot("maintain", format!("{holder} has taken over"))),
+        };
+        lease.release().await;
+        maintained
+    })
 }
 
 async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, CoreError> {

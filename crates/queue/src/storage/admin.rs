@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use aws_sdk_s3::Client;
 use aws_sdk_s3::types::{BucketLocationConstraint, CreateBucketConfiguration};
+use futures::future::BoxFuture;
 use object_store::list::{PaginatedListOptions, PaginatedListStore};
 
 use super::config::Settings;
@@ -26,19 +27,21 @@ impl Admin {
     }
 
     /// Lists one key below `prefix`. The error says what to do.
-    pub(crate) async fn diagnose(&self, prefix: &Prefix) -> Result<(), StoreError> {
-        if self.config.is_directory_bucket() {
-            return self.probe_in_session(prefix).await;
-        }
-        self.client
-            .list_objects_v2()
-            .bucket(&self.config.bucket)
-            .prefix(prefix.directory())
-            .max_keys(1)
-            .send()
-            .await
-            .map(drop)
-            .map_err(|error| StoreError::from_sdk(&self.config, "LIST", &error))
+    pub(crate) fn diagnose<'a>(&'a self, prefix: &'a Prefix) -> BoxFuture<'a, Result<(), StoreError>> {
+        Box::pin(async move {
+            if self.config.is_directory_bucket() {
+                return self.probe_in_session(prefix).await;
+            }
+            self.client
+                .list_objects_v2()
+                .bucket(&self.config.bucket)
+                .prefix(prefix.directory())
+                .max_keys(1)
+                .send()
+                .await
+                .map(drop)
+                .map_err(|error| StoreError::from_sdk(&self.config, "LIST", &error))
+        })
     }
 
     /// Lists through the queue's client, so that its session is what is tested.
@@ -51,27 +54,31 @@ impl Admin {
     }
 
     /// Creates the bucket, unless it exists and is ours.
-    pub(crate) async fn ensure_bucket(&self) -> Result<(), StoreError> {
-        if self.config.is_directory_bucket() {
-            let problem =
-                "s3mq doesn't create directory buckets; use the AWS console or `aws s3api create-bucket`";
-            return Err(StoreError::other(problem.to_owned()));
-        }
-        let mut request = self.client.create_bucket().bucket(&self.config.bucket);
-        let region = &self.config.region;
-        // AWS requires the region in the request, except for us-east-1; other servers don't know their region.
-        if self.config.is_aws() && region != "us-east-1" {
-            let place = BucketLocationConstraint::from(region.as_str());
-            request = request.create_bucket_configuration(
-                CreateBucketConfiguration::builder().location_constraint(place).build(),
-            );
-        }
-        match request.send().await {
-            Ok(_) => Ok(()),
-            Err(error) if error.as_service_error().is_some_and(|e| e.is_bucket_already_owned_by_you()) => {
-                Ok(())
+    pub(crate) fn ensure_bucket(&self) -> BoxFuture<'_, Result<(), StoreError>> {
+        Box::pin(async move {
+            if self.config.is_directory_bucket() {
+                let problem =
+                    "s3mq doesn't create directory buckets; use the AWS console or `aws s3api create-bucket`";
+                return Err(StoreError::other(problem.to_owned()));
             }
-            Err(error) => Err(StoreError::from_sdk(&self.config, "CreateBucket", &error)),
-        }
+            let mut request = self.client.create_bucket().bucket(&self.config.bucket);
+            let region = &self.config.region;
+            // AWS requires the region in the request, except for us-east-1; other servers don't know their region.
+            if self.config.is_aws() && region != "us-east-1" {
+                let place = BucketLocationConstraint::from(region.as_str());
+                request = request.create_bucket_configuration(
+                    CreateBucketConfiguration::builder().location_constraint(place).build(),
+                );
+            }
+            match request.send().await {
+                Ok(_) => Ok(()),
+                Err(error)
+                    if error.as_service_error().is_some_and(|e| e.is_bucket_already_owned_by_you()) =>
+                {
+                    Ok(())
+                }
+                Err(error) => Err(StoreError::from_sdk(&self.config, "CreateBucket", &error)),
+            }
+        })
     }
 }

@@ -41,6 +41,7 @@ use self::retry::RetryingStore;
 use aws_sdk_s3::config::{
     BehaviorVersion, IdentityCache, Region, RequestChecksumCalculation, StalledStreamProtectionConfig,
 };
+use futures::future::BoxFuture;
 use object_store::aws::{AmazonS3Builder, S3ConditionalPut};
 use object_store::client::{HttpClient, HttpConnector};
 use object_store::{ClientOptions, ObjectStore, RetryConfig};
@@ -104,7 +105,15 @@ impl Store {
         Self::connect_with(Settings::clone(&self.config), self.variables.clone(), Some(reads)).await
     }
 
-    pub(crate) async fn connect_with(
+    pub(crate) fn connect_with(
+        config: Settings,
+        variables: Arc<Variables>,
+        reads: Option<ObservedReads>,
+    ) -> BoxFuture<'static, Result<Self, StoreError>> {
+        Box::pin(Self::build_clients(config, variables, reads))
+    }
+
+    async fn build_clients(
         config: Settings,
         variables: Arc<Variables>,
         reads: Option<ObservedReads>,

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, future, stream};
 use object_store::path::Path;
 use object_store::{Error, ObjectStore, ObjectStoreExt, PutMode, PutOptions, PutPayload, UpdateVersion};
@@ -41,50 +42,53 @@ pub enum Needs {
 
 /// Reports each check that succeeds, and returns whether the bucket is versioned. It is no failure if the store denies what
 /// isn't needed.
-pub(crate) async fn check_store(
+pub(crate) fn check_store<'a>(
     needs: Needs,
-    store: &Store,
-    prefix: &Prefix,
+    store: &'a Store,
+    prefix: &'a Prefix,
     mut report: Box<dyn FnMut(&'static str) + Send>,
-) -> Result<bool, StoreError> {
-    let started_ns = monotonic_ns();
-    let is_late = || Duration::from_nanos(monotonic_ns() - started_ns) > store.config().retry_timeout;
-    while let Err(error) = store.admin().diagnose(prefix).await {
-        // Only temporary errors are retried. If the store can't be reached, its address may be wrong.
-        if error.cause != Cause::Failing || is_late() {
-            return Err(error);
+) -> BoxFuture<'a, Result<bool, StoreError>> {
+    Box::pin(async move {
+        let started_ns = monotonic_ns();
+        let is_late = || Duration::from_nanos(monotonic_ns() - started_ns) > store.config().retry_timeout;
+        while let Err(error) = store.admin().diagnose(prefix).await {
+            // Only temporary errors are retried. If the store can't be reached, its address may be wrong.
+            if error.cause != Cause::Failing || is_late() {
+                return Err(error);
+            }
+            tokio::time::sleep(PAUSE).await;
         }
-        tokio::time::sleep(PAUSE).await;
-    }
-    report("the store answers, the credentials work, the bucket is there");
+        report("the store answers, the credentials work, the bucket is there");
 
-    let directory = prefix.child(PREFLIGHT).child(&random::id().to_string());
-    let keys: Vec<_> = (0..KEYS).map(|key| directory.join(&format!("object-{key}"))).collect();
-    // Producers and subscriptions start often, so they pay for one race.
-    let races = if needs == Needs::Delete { RACES } else { 1 };
-    let raced: Vec<_> = (0..races).map(|key| directory.join(&format!("race-{key}"))).collect();
-    let first = "first ".repeat(BODY_BYTES / 6);
-    let result = match create(store.objects().as_ref(), &keys[0], first.clone()).await {
-        // Nobody else uses this key. If it exists, an earlier attempt wrote it and its answer was lost.
-        Ok(()) | Err(Error::AlreadyExists { .. }) => {
-            report("PUT with If-None-Match: * creates an object");
-            try_out(store, &directory, &keys, &raced, &first, &mut report).await
+        let directory = prefix.child(PREFLIGHT).child(&random::id().to_string());
+        let keys: Vec<_> = (0..KEYS).map(|key| directory.join(&format!("object-{key}"))).collect();
+        // Producers and subscriptions start often, so they pay for one race.
+        let races = if needs == Needs::Delete { RACES } else { 1 };
+        let raced: Vec<_> = (0..races).map(|key| directory.join(&format!("race-{key}"))).collect();
+        let first = "first ".repeat(BODY_BYTES / 6);
+        let result = match create(store.objects().as_ref(), &keys[0], first.clone()).await {
+            // Nobody else uses this key. If it exists, an earlier attempt wrote it and its answer was lost.
+            Ok(()) | Err(Error::AlreadyExists { .. }) => {
+                report("PUT with If-None-Match: * creates an object");
+                try_out(store, &directory, &keys, &raced, &first, &mut report).await
+            }
+            // Whether for its policy, a quota or a missing header: a reader can do without.
+            Err(error) if needs == Needs::Read && is_refusal(&error) => return Ok(false),
+            Err(error) => Err(refused(store, &format!("PUT with If-None-Match: * below `{prefix}`"), error)),
+        };
+        let deleted =
+            store.objects().delete_stream(stream::iter(keys.into_iter().chain(raced).map(Ok)).boxed());
+        let deleted = deleted.try_for_each(|_| future::ready(Ok(()))).await;
+        let may_stay = needs != Needs::Delete && matches!(deleted, Err(Error::PermissionDenied { .. }));
+        let deleted = cleaned_up(store, &directory, deleted).await;
+        let is_versioned = result?;
+        match deleted {
+            Ok(()) => report("DELETE works"),
+            Err(error) if may_stay => tracing::warn!("the preflight's test objects stay: {error}"),
+            Err(error) => return Err(error),
         }
-        // Whether for its policy, a quota or a missing header: a reader can do without.
-        Err(error) if needs == Needs::Read && is_refusal(&error) => return Ok(false),
-        Err(error) => Err(refused(store, &format!("PUT with If-None-Match: * below `{prefix}`"), error)),
-    };
-    let deleted = store.objects().delete_stream(stream::iter(keys.into_iter().chain(raced).map(Ok)).boxed());
-    let deleted = deleted.try_for_each(|_| future::ready(Ok(()))).await;
-    let may_stay = needs != Needs::Delete && matches!(deleted, Err(Error::PermissionDenied { .. }));
-    let deleted = cleaned_up(store, &directory, deleted).await;
-    let is_versioned = result?;
-    match deleted {
-        Ok(()) => report("DELETE works"),
-        Err(error) if may_stay => tracing::warn!("the preflight's test objects stay: {error}"),
-        Err(error) => return Err(error),
-    }
-    Ok(is_versioned)
+        Ok(is_versioned)
+    })
 }
 
 fn is_refusal(error: &Error) -> bool {
@@ -242,17 +246,24 @@ pub(super) async fn left_below(store: &Store, prefix: &Prefix) -> Option<String>
 pub(super) const STOP_GRACE: Duration = Duration::from_secs(2);
 
 /// Whether a PUT with `If-Match` creates an object that isn't there, as on MinIO before September 2025.
-pub(crate) async fn check_if_match(store: &Store, prefix: &Prefix) -> Result<bool, StoreError> {
-    let directory = prefix.child(PREFLIGHT).child(&random::id().to_string());
-    let key = directory.join("missing");
-    let version = UpdateVersion { e_tag: Some(format!("\"{}\"", random::id().simple())), version: None };
-    let put =
-        store.objects().put_opts(&key, PutPayload::from_static(b"x"), PutMode::Update(version).into()).await;
-    cleaned_up(store, &directory, store.objects().delete(&key).await).await?;
-    match put {
-        Err(error) if RequestFailed::among_causes(&error).is_some_and(|failed| failed.is_retryable) => {
-            Err(refused(store, "PUT with If-Match", error))
+pub(crate) fn check_if_match<'a>(
+    store: &'a Store,
+    prefix: &'a Prefix,
+) -> BoxFuture<'a, Result<bool, StoreError>> {
+    Box::pin(async move {
+        let directory = prefix.child(PREFLIGHT).child(&random::id().to_string());
+        let key = directory.join("missing");
+        let version = UpdateVersion { e_tag: Some(format!("\"{}\"", random::id().simple())), version: None };
+        let put = store
+            .objects()
+            .put_opts(&key, PutPayload::from_static(b"x"), PutMode::Update(version).into())
+            .await;
+        cleaned_up(store, &directory, store.objects().delete(&key).await).await?;
+        match put {
+            Err(error) if RequestFailed::among_causes(&error).is_some_and(|failed| failed.is_retryable) => {
+                Err(refused(store, "PUT with If-Match", error))
+            }
+            put => Ok(put.is_ok()),
         }
-        put => Ok(put.is_ok()),
-    }
+    })
 }

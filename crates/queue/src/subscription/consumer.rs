@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -111,8 +112,7 @@ impl Subscription {
                 return Ok(Delivery::Messages(messages));
             }
             let _waiting = shared.waiting_handler();
-            // Boxed, so that the calls that need none don't move its large future.
-            match Box::pin(self.next_delivery(ahead)).await? {
+            match self.next_delivery(ahead).await? {
                 Delivery::Messages(messages) => self.queue.push_back(messages),
                 other => return Ok(other),
             }
@@ -120,7 +120,11 @@ impl Subscription {
     }
 
     /// The next messages for any handler, at most `max`. Cancel safe.
-    pub(super) async fn next_delivery(&mut self, max: usize) -> Result<Delivery, CoreError> {
+    fn next_delivery(&mut self, max: usize) -> BoxFuture<'_, Result<Delivery, CoreError>> {
+        Box::pin(self.next_delivery_unboxed(max))
+    }
+
+    pub(super) async fn next_delivery_unboxed(&mut self, max: usize) -> Result<Delivery, CoreError> {
         let (shared, max) = (self.shared.clone(), max.min(self.shared.options.max_entries));
         loop {
             shared.wait_for_lease().await?;
@@ -441,7 +445,11 @@ impl Subscription {
         self.close_with(CloseReason::Finished).await
     }
 
-    pub(crate) async fn close_with(mut self, reason: CloseReason) -> Result<(), CoreError> {
+    pub(crate) fn close_with(self, reason: CloseReason) -> BoxFuture<'static, Result<(), CoreError>> {
+        Box::pin(self.close_unboxed(reason))
+    }
+
+    async fn close_unboxed(mut self, reason: CloseReason) -> Result<(), CoreError> {
         self.pass_the_end_of_the_version();
         let shared = self.shared.clone();
         let writes = async {

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::TryStreamExt;
+use futures::future::BoxFuture;
 use object_store::ObjectStore;
 use object_store::path::Path;
 use uuid::Uuid;
@@ -73,20 +74,22 @@ async fn listed_names(lake: &Lake) -> Result<BTreeMap<SubscriptionName, bool>, C
 }
 
 /// Lists the subscriptions of a table.
-pub(crate) async fn list_subscriptions(lake: &Lake) -> Result<Vec<SubscriptionName>, CoreError> {
-    let mut names = Vec::new();
-    for name in listed_names(lake).await?.into_keys() {
-        let cursor = cursor_object(lake, &name).read().await;
-        if matches!(cursor, Err(CoreError::LeaseForeign(_)))
-            || cursor?.is_some_and(|(cursor, _)| !cursor.state.is_deleted)
-        {
-            names.push(name);
+pub(crate) fn list_subscriptions(lake: &Lake) -> BoxFuture<'_, Result<Vec<SubscriptionName>, CoreError>> {
+    Box::pin(async move {
+        let mut names = Vec::new();
+        for name in listed_names(lake).await?.into_keys() {
+            let cursor = cursor_object(lake, &name).read().await;
+            if matches!(cursor, Err(CoreError::LeaseForeign(_)))
+                || cursor?.is_some_and(|(cursor, _)| !cursor.state.is_deleted)
+            {
+                names.push(name);
+            }
         }
-    }
-    if names.is_empty() && lake.oldest_version().await?.is_none() {
-        return Err(CoreError::NoTable(lake.describe()));
-    }
-    Ok(names)
+        if names.is_empty() && lake.oldest_version().await?.is_none() {
+            return Err(CoreError::NoTable(lake.describe()));
+        }
+        Ok(names)
+    })
 }
 
 /// The subscription that is furthest behind, with its mark-delete position; `None` if there is no subscription. Messages

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
@@ -161,8 +162,8 @@ impl SubscriptionHandle {
     }
 
     /// The position before which all consumers have acknowledged everything, as they have saved it.
-    pub(crate) async fn saved_mark_delete(&self) -> Result<Position, CoreError> {
-        Ok(directory::read(&self.lake, &self.name).await?.0.mark_delete())
+    pub(crate) fn saved_mark_delete(&self) -> BoxFuture<'_, Result<Position, CoreError>> {
+        Box::pin(async move { Ok(directory::read(&self.lake, &self.name).await?.0.mark_delete()) })
     }
 
     /// Whether this consumer has no part of the subscription, and waits to take over from another.
@@ -176,22 +177,24 @@ impl SubscriptionHandle {
     }
 
     /// Whether a stream has ended, and consumers have acknowledged everything in the table.
-    pub(crate) async fn has_drained(&self) -> Result<bool, CoreError> {
-        let (mark_delete, ended) = {
-            let slots = self.slots.lock();
-            if slots.has_unacknowledged() {
+    pub(crate) fn has_drained(&self) -> BoxFuture<'_, Result<bool, CoreError>> {
+        Box::pin(async move {
+            let (mark_delete, ended) = {
+                let slots = self.slots.lock();
+                if slots.has_unacknowledged() {
+                    return Ok(false);
+                }
+                (slots.mark_delete(), slots.ended.version)
+            };
+            if mark_delete.is_some_and(|mark| mark.version <= ended) {
                 return Ok(false);
             }
-            (slots.mark_delete(), slots.ended.version)
-        };
-        if mark_delete.is_some_and(|mark| mark.version <= ended) {
-            return Ok(false);
-        }
-        let mark_delete = match self.options.subscription_type.has_members() {
-            true => self.saved_mark_delete().await?,
-            false => mark_delete.unwrap_or_default(),
-        };
-        Ok(mark_delete.version > ended && self.lake.read_entry(mark_delete.version).await?.is_none())
+            let mark_delete = match self.options.subscription_type.has_members() {
+                true => self.saved_mark_delete().await?,
+                false => mark_delete.unwrap_or_default(),
+            };
+            Ok(mark_delete.version > ended && self.lake.read_entry(mark_delete.version).await?.is_none())
+        })
     }
 
     /// How many messages this consumer has acknowledged. Cheap, unlike [`SubscriptionHandle::activity`].

@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tokio::time::sleep;
 use uuid::Uuid;
 
@@ -20,44 +21,51 @@ use crate::log::subscription_keys::SubscriptionName;
 const MEMBERS_POLL: Duration = Duration::from_millis(100);
 
 /// Moves the cursor of a subscription that has no consumer.
-pub(crate) async fn seek_subscription(
-    lake: &Lake,
-    name: &SubscriptionName,
+pub(crate) fn seek_subscription<'a>(
+    lake: &'a Lake,
+    name: &'a SubscriptionName,
     start: Start,
-) -> Result<Position, CoreError> {
-    let lake = &lake.bound();
-    // Opening the table at a version that doesn't exist yet would wait for it.
-    let (wanted, start) = match start {
-        Start::Version(version) => (Some(version), Start::Latest),
-        start => (None, start),
-    };
-    let opened = Consumer::open(lake, ConsumerOptions { start, ..ConsumerOptions::default() }).await?;
-    let next = opened.latest().map_or(0, |latest| latest + 1);
-    let first = wanted.map_or(opened.first_position(), Position::of_version);
-    drop(opened);
-    let version = first.version;
-    let outside = |detail| CoreError::OutsideLog { action: "seek in", place: lake.describe(), detail };
-    if version > next {
-        let problem = format!("version {version} isn't there yet, the next one will be {next}");
-        return Err(outside(problem));
-    }
-    let oldest = lake.oldest_version().await?.unwrap_or(0);
-    if version < oldest {
-        let problem = format!("version {version} is gone, the oldest that is left is {oldest}");
-        return Err(outside(problem));
-    }
-    let (before, ..) = read(lake, name).await?;
-    let generation = before.slots.values().map(|slot| slot.generation).max().unwrap_or(0) + 1;
-    let mut state = State::beginning_at(before.subscription_type, first).in_table(lake);
-    state.slots.values_mut().for_each(|slot| slot.generation = generation);
-    replace(lake, name, &before, state).await?;
-    Ok(first)
+) -> BoxFuture<'a, Result<Position, CoreError>> {
+    Box::pin(async move {
+        let lake = &lake.bound();
+        // Opening the table at a version that doesn't exist yet would wait for it.
+        let (wanted, start) = match start {
+            Start::Version(version) => (Some(version), Start::Latest),
+            start => (None, start),
+        };
+        let opened = Consumer::open(lake, ConsumerOptions { start, ..ConsumerOptions::default() }).await?;
+        let next = opened.latest().map_or(0, |latest| latest + 1);
+        let first = wanted.map_or(opened.first_position(), Position::of_version);
+        drop(opened);
+        let version = first.version;
+        let outside = |detail| CoreError::OutsideLog { action: "seek in", place: lake.describe(), detail };
+        if version > next {
+            let problem = format!("version {version} isn't there yet, the next one will be {next}");
+            return Err(outside(problem));
+        }
+        let oldest = lake.oldest_version().await?.unwrap_or(0);
+        if version < oldest {
+            let problem = format!("version {version} is gone, the oldest that is left is {oldest}");
+            return Err(outside(problem));
+        }
+        let (before, ..) = read(lake, name).await?;
+        let generation = before.slots.values().map(|slot| slot.generation).max().unwrap_or(0) + 1;
+        let mut state = State::beginning_at(before.subscription_type, first).in_table(lake);
+        state.slots.values_mut().for_each(|slot| slot.generation = generation);
+        replace(lake, name, &before, state).await?;
+        Ok(first)
+    })
 }
 
 /// Deletes a subscription that has no consumer.
-pub(crate) async fn delete_subscription(lake: &Lake, name: &SubscriptionName) -> Result<(), CoreError> {
-    let (before, ..) = read(lake, name).await?;
-    replace(lake, name, &before, State::deleted(before.subscription_type)).await
+pub(crate) fn delete_subscription<'a>(
+    lake: &'a Lake,
+    name: &'a SubscriptionName,
+) -> BoxFuture<'a, Result<(), CoreError>> {
+    Box::pin(async move {
+        let (before, ..) = read(lake, name).await?;
+        replace(lake, name, &before, State::deleted(before.subscription_type)).await
+    })
 }
 
 /// Replaces the state of a subscription that has no consumer. Frozen consumers can't write theirs afterwards.

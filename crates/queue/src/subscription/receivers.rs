@@ -104,7 +104,7 @@ impl Subscription {
         };
         wait_for_permits(&shared, queues, || with_most().permits() > 0).await?;
         shared.activity.lock().waited(WaitReason::Permits, since.elapsed());
-        let mut messages = match self.next_delivery(most.min(with_most().permits())).await? {
+        let mut messages = match self.next_delivery_unboxed(most.min(with_most().permits())).await? {
             Delivery::Messages(messages) => messages,
             other => return queues[0].send(other),
         };

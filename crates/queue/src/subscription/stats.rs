@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use futures::future::BoxFuture;
 use serde::Serialize;
 
 use super::SubscriptionType;
@@ -68,7 +69,11 @@ impl SubscriptionMonitor {
     }
 
     /// The subscription's state now.
-    pub(crate) async fn stats(&mut self) -> Result<SubscriptionStats, CoreError> {
+    pub(crate) fn stats(&mut self) -> BoxFuture<'_, Result<SubscriptionStats, CoreError>> {
+        Box::pin(self.stats_unboxed())
+    }
+
+    async fn stats_unboxed(&mut self) -> Result<SubscriptionStats, CoreError> {
         let Self { lake, name, .. } = &*self;
         let (mut state, held_by, consumers) = read(lake, name).await?;
         let mut table = state.table.clone();

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::TryStreamExt;
+use futures::future::BoxFuture;
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStoreExt};
 
@@ -42,41 +43,43 @@ async fn lock_at(lake: &Lake, lock: Path, holder: &str) -> Result<Lease, CoreErr
 }
 
 /// Keeps benches from using anything below the prefix of `lake`.
-pub(crate) async fn lock_out_benches(
-    lake: &Lake,
+pub(crate) fn lock_out_benches<'a>(
+    lake: &'a Lake,
     whole: bool,
-    holder: &str,
-) -> Result<Vec<Lease>, CoreError> {
-    let mut locks = BTreeSet::new();
-    let segments: Vec<_> = lake.prefix().path().parts().collect();
-    for length in 1..=segments.len() {
-        let above = Path::from_iter(segments[..length].iter().cloned()).join(BENCH_LOCK);
-        if (whole && length == segments.len()) || is_visible(lake, &above).await? {
-            locks.insert(above);
+    holder: &'a str,
+) -> BoxFuture<'a, Result<Vec<Lease>, CoreError>> {
+    Box::pin(async move {
+        let mut locks = BTreeSet::new();
+        let segments: Vec<_> = lake.prefix().path().parts().collect();
+        for length in 1..=segments.len() {
+            let above = Path::from_iter(segments[..length].iter().cloned()).join(BENCH_LOCK);
+            if (whole && length == segments.len()) || is_visible(lake, &above).await? {
+                locks.insert(above);
+            }
         }
-    }
-    // A listing may lack a lock, which is overwritten all the time. So it is also looked for above each table.
-    let mut unlisted = BTreeSet::new();
-    let mut listing = objects::list(lake, None);
-    let failed = |error| lake.failed(format!("LIST of {}", lake.describe()), &error);
-    while let Some(ObjectMeta { location: key, .. }) = listing.try_next().await.map_err(failed)? {
-        if key.filename() == Some(BENCH_LOCK) {
-            locks.insert(key);
-        } else if let Form::Ours(table) = form_of(&lake.relative(&key)) {
-            unlisted.extend(table.match_indices('/').map(|(end, _)| table[..end].to_owned()));
+        // A listing may lack a lock, which is overwritten all the time. So it is also looked for above each table.
+        let mut unlisted = BTreeSet::new();
+        let mut listing = objects::list(lake, None);
+        let failed = |error| lake.failed(format!("LIST of {}", lake.describe()), &error);
+        while let Some(ObjectMeta { location: key, .. }) = listing.try_next().await.map_err(failed)? {
+            if key.filename() == Some(BENCH_LOCK) {
+                locks.insert(key);
+            } else if let Form::Ours(table) = form_of(&lake.relative(&key)) {
+                unlisted.extend(table.match_indices('/').map(|(end, _)| table[..end].to_owned()));
+            }
         }
-    }
-    for lock in unlisted.iter().map(|above| lake.prefix().join(&format!("{above}/{BENCH_LOCK}"))) {
-        if !locks.contains(&lock) && is_visible(lake, &lock).await? {
-            locks.insert(lock);
+        for lock in unlisted.iter().map(|above| lake.prefix().join(&format!("{above}/{BENCH_LOCK}"))) {
+            if !locks.contains(&lock) && is_visible(lake, &lock).await? {
+                locks.insert(lock);
+            }
         }
-    }
-    let mut leases = Vec::new();
-    for lock in locks {
-        // No bench can work on a store that is too full for a lock.
-        leases.extend(lake.store().unless_full(lock_at(lake, lock, holder)).await.transpose()?);
-    }
-    Ok(leases)
+        let mut leases = Vec::new();
+        for lock in locks {
+            // No bench can work on a store that is too full for a lock.
+            leases.extend(lake.store().unless_full(lock_at(lake, lock, holder)).await.transpose()?);
+        }
+        Ok(leases)
+    })
 }
 
 /// Whether an object exists and may be read. Credentials for one prefix can't see the locks above it.

@@ -1,5 +1,6 @@
 //! Deletes what `ownership` says is ours. This needs no free space, and can be continued after an interruption.
 
+use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, future, stream};
 
 use super::commit::TIP_MAY_BE_STALE;
@@ -14,41 +15,45 @@ const MAX_PASSES: u32 = 8;
 
 /// Deletes what s3mq made in the directory of `lake`, which nobody may be using, and returns the other objects there,
 /// which it leaves.
-pub(crate) async fn empty_directory(lake: &Lake) -> Result<Option<Foreign>, CoreError> {
-    let (true, foreign) = own_directory(lake).await? else { return Ok(None) };
-    delete_all_but_the_marker(lake).await?;
-    delete_marker(lake).await?;
-    Ok(foreign)
+pub(crate) fn empty_directory(lake: &Lake) -> BoxFuture<'_, Result<Option<Foreign>, CoreError>> {
+    Box::pin(async move {
+        let (true, foreign) = own_directory(lake).await? else { return Ok(None) };
+        delete_all_but_the_marker(lake).await?;
+        delete_marker(lake).await?;
+        Ok(foreign)
+    })
 }
 
 /// Like [`empty_directory`] for tables that producers and consumers may still be using.
-pub(crate) async fn delete_tables(tables: &[Lake]) -> Result<(), CoreError> {
-    let mut in_use = Vec::new();
-    for lake in tables {
-        // The first saves a listing of the whole table.
-        if is_made_by_s3mq(lake).await? || own_directory(lake).await?.0 {
-            delete_all_but_the_marker(lake).await?;
-            in_use.push(lake);
-        }
-    }
-    for _ in 0..MAX_PASSES {
-        if in_use.is_empty() {
-            break;
-        }
-        // A writer that has committed nothing for this long looks for its table before it commits again.
-        tokio::time::sleep(TIP_MAY_BE_STALE * 5 / 4).await;
-        for lake in std::mem::take(&mut in_use) {
-            let is_made_anew = lake.read_entry(0).await?.is_some();
-            // Twice, since a listing may lack what is being written.
-            let is_in_use = async || delete_where(lake, |_| true).await.map(|deleted| deleted > 0);
-            match !is_made_anew && (is_in_use().await? || is_in_use().await?) {
-                true => in_use.push(lake),
-                false => delete_marker(lake).await?,
+pub(crate) fn delete_tables(tables: &[Lake]) -> BoxFuture<'_, Result<(), CoreError>> {
+    Box::pin(async move {
+        let mut in_use = Vec::new();
+        for lake in tables {
+            // The first saves a listing of the whole table.
+            if is_made_by_s3mq(lake).await? || own_directory(lake).await?.0 {
+                delete_all_but_the_marker(lake).await?;
+                in_use.push(lake);
             }
         }
-    }
-    let advice = "some process keeps writing to it; stop that, and delete it again";
-    in_use.first().map_or(Ok(()), |lake| Err(lake.cannot("delete", advice.to_owned())))
+        for _ in 0..MAX_PASSES {
+            if in_use.is_empty() {
+                break;
+            }
+            // A writer that has committed nothing for this long looks for its table before it commits again.
+            tokio::time::sleep(TIP_MAY_BE_STALE * 5 / 4).await;
+            for lake in std::mem::take(&mut in_use) {
+                let is_made_anew = lake.read_entry(0).await?.is_some();
+                // Twice, since a listing may lack what is being written.
+                let is_in_use = async || delete_where(lake, |_| true).await.map(|deleted| deleted > 0);
+                match !is_made_anew && (is_in_use().await? || is_in_use().await?) {
+                    true => in_use.push(lake),
+                    false => delete_marker(lake).await?,
+                }
+            }
+        }
+        let advice = "some process keeps writing to it; stop that, and delete it again";
+        in_use.first().map_or(Ok(()), |lake| Err(lake.cannot("delete", advice.to_owned())))
+    })
 }
 
 /// What shows that the directory is ours goes last: the marker or, if there is no room for one, the log.

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use delta_kernel::{DeltaResult, Snapshot, SnapshotRef};
+use futures::future::BoxFuture;
 use tokio::time::Instant;
 
 use super::access::{check_columns, is_created_by_s3mq};
@@ -44,16 +45,18 @@ pub(crate) async fn open_for_writing(
 }
 
 /// Like [`open_for_writing`], but a table that exists may lack the columns.
-pub(crate) async fn open_or_create(
-    lake: &Lake,
-    columns: &[OptionalColumn],
+pub(crate) fn open_or_create<'a>(
+    lake: &'a Lake,
+    columns: &'a [OptionalColumn],
     append_to_existing: bool,
-) -> Result<Opened, CoreError> {
-    let described: Vec<_> = columns.iter().map(|column| column.described()).collect();
-    create_if_absent(lake, &described, append_to_existing).await?;
-    let opened = open(lake).await?;
-    check_writable(lake, &opened.protocol, &opened.metadata, append_to_existing).await?;
-    Ok(opened)
+) -> BoxFuture<'a, Result<Opened, CoreError>> {
+    Box::pin(async move {
+        let described: Vec<_> = columns.iter().map(|column| column.described()).collect();
+        create_if_absent(lake, &described, append_to_existing).await?;
+        let opened = open(lake).await?;
+        check_writable(lake, &opened.protocol, &opened.metadata, append_to_existing).await?;
+        Ok(opened)
+    })
 }
 
 /// Opens an existing table. Doesn't load the list of its data files, which is long and not needed here.

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, future};
 use object_store::ObjectMeta;
@@ -57,45 +58,52 @@ pub(crate) async fn write_marker(lake: &Lake, is_deleting: bool) -> Result<(), C
 
 /// Checks that everything below the prefix of `lake` was made by s3mq, and that the `directories` in it, which will be
 /// emptied, have no tables of ours below or around them, except at the prefix itself.
-pub(crate) async fn refuse_foreign(lake: &Lake, directories: &[String]) -> Result<(), CoreError> {
-    let Survey { mut foreign, by_directory, with_tables, folders } = survey(lake).await?;
-    let is_below =
-        |place: &str, other: &str| place.strip_prefix(other).is_some_and(|rest| rest.starts_with('/'));
-    for folder in folders {
-        let is_used = |directory: &String| *directory == folder || is_below(directory, &folder);
-        if !directories.iter().chain(by_directory.keys()).any(is_used) {
-            add(&mut foreign, Foreign::one(format!("{}/", lake.key(&folder))));
+pub(crate) fn refuse_foreign<'a>(
+    lake: &'a Lake,
+    directories: &'a [String],
+) -> BoxFuture<'a, Result<(), CoreError>> {
+    Box::pin(async move {
+        let Survey { mut foreign, by_directory, with_tables, folders } = survey(lake).await?;
+        let is_below =
+            |place: &str, other: &str| place.strip_prefix(other).is_some_and(|rest| rest.starts_with('/'));
+        for folder in folders {
+            let is_used = |directory: &String| *directory == folder || is_below(directory, &folder);
+            if !directories.iter().chain(by_directory.keys()).any(is_used) {
+                add(&mut foreign, Foreign::one(format!("{}/", lake.key(&folder))));
+            }
         }
-    }
-    let mut foreign_directories = 0;
-    for (directory, objects) in by_directory {
-        if foreign_directories == MAX_FOREIGN_DIRECTORIES {
-            foreign.iter_mut().for_each(|foreign| foreign.is_at_least = true);
-            break;
+        let mut foreign_directories = 0;
+        for (directory, objects) in by_directory {
+            if foreign_directories == MAX_FOREIGN_DIRECTORIES {
+                foreign.iter_mut().for_each(|foreign| foreign.is_at_least = true);
+                break;
+            }
+            let contains = |used: &String| is_below(&directory, used) || is_below(used, &directory);
+            let is_nested = directories.iter().any(contains);
+            if is_nested || !is_ours(lake, &directory, &with_tables).await? {
+                add(&mut foreign, objects);
+                foreign_directories += 1;
+            }
         }
-        let contains = |used: &String| is_below(&directory, used) || is_below(used, &directory);
-        let is_nested = directories.iter().any(contains);
-        if is_nested || !is_ours(lake, &directory, &with_tables).await? {
-            add(&mut foreign, objects);
-            foreign_directories += 1;
-        }
-    }
-    refuse(lake, foreign)
+        refuse(lake, foreign)
+    })
 }
 
 /// Checks that we can write to a table, and that we may: s3mq created it, or `append_to_existing` is set.
-pub(crate) async fn check_writable(
-    lake: &Lake,
-    protocol: &Protocol,
-    metadata: &Metadata,
+pub(crate) fn check_writable<'a>(
+    lake: &'a Lake,
+    protocol: &'a Protocol,
+    metadata: &'a Metadata,
     append_to_existing: bool,
-) -> Result<(), CoreError> {
-    Access::Write.check(lake, Some(protocol), Some(metadata))?;
-    // The `metaData` may have been changed since the table was created. Its first version says who created it.
-    if append_to_existing || is_created_by_s3mq(metadata) || is_made_by_s3mq(lake).await? {
-        return Ok(());
-    }
-    Err(CoreError::ForeignTable(lake.describe()))
+) -> BoxFuture<'a, Result<(), CoreError>> {
+    Box::pin(async move {
+        Access::Write.check(lake, Some(protocol), Some(metadata))?;
+        // The `metaData` may have been changed since the table was created. Its first version says who created it.
+        if append_to_existing || is_created_by_s3mq(metadata) || is_made_by_s3mq(lake).await? {
+            return Ok(());
+        }
+        Err(CoreError::ForeignTable(lake.describe()))
+    })
 }
 
 /// Checks that a directory in which a table is about to be created has no objects of others: VACUUM would take every file
@@ -109,21 +117,23 @@ pub(crate) async fn refuse_foreign_files(lake: &Lake) -> Result<(), CoreError> {
 type Owned = (Vec<(Lake, u64)>, Option<Foreign>);
 
 /// Finds what s3mq made in the directory of `lake` and, if `nested`, in the directories below it.
-pub(crate) async fn find_owned(lake: &Lake, nested: bool) -> Result<Owned, CoreError> {
-    let Survey { mut foreign, by_directory, with_tables, .. } = survey(lake).await?;
-    if foreign.as_ref().is_some_and(|foreign| foreign.is_at_least) {
-        refuse(lake, foreign.take())?;
-    }
-    let mut tables = Vec::new();
-    for (directory, objects) in by_directory {
-        let table = lake.below(&directory)?;
-        if (nested || directory.is_empty()) && is_ours(lake, &directory, &with_tables).await? {
-            tables.push((table, objects.count));
-        } else {
-            add(&mut foreign, objects);
+pub(crate) fn find_owned(lake: &Lake, nested: bool) -> BoxFuture<'_, Result<Owned, CoreError>> {
+    Box::pin(async move {
+        let Survey { mut foreign, by_directory, with_tables, .. } = survey(lake).await?;
+        if foreign.as_ref().is_some_and(|foreign| foreign.is_at_least) {
+            refuse(lake, foreign.take())?;
         }
-    }
-    Ok((tables, foreign))
+        let mut tables = Vec::new();
+        for (directory, objects) in by_directory {
+            let table = lake.below(&directory)?;
+            if (nested || directory.is_empty()) && is_ours(lake, &directory, &with_tables).await? {
+                tables.push((table, objects.count));
+            } else {
+                add(&mut foreign, objects);
+            }
+        }
+        Ok((tables, foreign))
+    })
 }
 
 /// Whether s3mq has anything in the directory of `lake`, and the other objects there. Fails with [`CoreError::Foreign`]

@@ -5,6 +5,8 @@
 //! writer's time if that is later, so that nothing is missed. A writer whose clock is fast puts the times out of order, so
 //! the search looks back from what it found.
 
+use futures::future::BoxFuture;
+
 use super::{BeforeOldest, ResolvedStart, StartAt, millis, system_time, unix_ms};
 use crate::consume::consumer::Start;
 use crate::error::CoreError;
@@ -18,39 +20,42 @@ const LOOK_BACK: u64 = 128;
 
 impl StartAt {
     /// Searches the log if this is a time or an age, in about 15 round trips for 100,000 versions.
-    pub(crate) async fn locate(self, lake: &Lake) -> Result<ResolvedStart, CoreError> {
-        let at = |start| Ok(ResolvedStart { start, before_oldest: None });
-        let oldest = match self {
-            Self::Earliest => return at(Start::Earliest),
-            Self::Latest => return at(Start::Latest),
-            Self::Version(version) => return at(Start::Version(version)),
-            Self::Time(_) | Self::Age(_) => lake.oldest_version().await?,
-        };
-        let Some(oldest) = oldest else { return at(Start::Earliest) };
-        // The store's time is known from its answers so far.
-        let time_ms = match self {
-            Self::Time(time) => unix_ms(time),
-            Self::Age(age) => earliest_now_ms(lake).saturating_sub(millis(age)),
-            _ => i64::MIN,
-        };
-        if time_ms > lake.store().now_ms().saturating_add(MAX_SKEW_MS) {
-            tracing::warn!("{self} is in the future; it counts as now");
-        }
-        let first = first_since(lake, oldest, time_ms).await?;
-        if first > oldest {
-            // The log may have been cleaned during the search.
-            if lake.read_entry(first - 1).await?.is_none() && lake.oldest_version().await? > Some(oldest) {
-                return self.locate(lake).await;
+    pub(crate) fn locate(self, lake: &Lake) -> BoxFuture<'_, Result<ResolvedStart, CoreError>> {
+        Box::pin(async move {
+            let at = |start| Ok(ResolvedStart { start, before_oldest: None });
+            let oldest = match self {
+                Self::Earliest => return at(Start::Earliest),
+                Self::Latest => return at(Start::Latest),
+                Self::Version(version) => return at(Start::Version(version)),
+                Self::Time(_) | Self::Age(_) => lake.oldest_version().await?,
+            };
+            let Some(oldest) = oldest else { return at(Start::Earliest) };
+            // The store's time is known from its answers so far.
+            let time_ms = match self {
+                Self::Time(time) => unix_ms(time),
+                Self::Age(age) => earliest_now_ms(lake).saturating_sub(millis(age)),
+                _ => i64::MIN,
+            };
+            if time_ms > lake.store().now_ms().saturating_add(MAX_SKEW_MS) {
+                tracing::warn!("{self} is in the future; it counts as now");
             }
-            return at(Start::Version(first));
-        }
-        let read = lake.read_backlog_entry(oldest).await?;
-        // If it was cleaned away just now, its time is unknown.
-        let committed_ms =
-            read.bytes.as_ref().map_or(time_ms, |_| stamp_ms(&read).unwrap_or(read.written_ms));
-        let before_oldest =
-            system_time(committed_ms).map(|committed| BeforeOldest { version: oldest, committed });
-        Ok(ResolvedStart { start: Start::Earliest, before_oldest })
+            let first = first_since(lake, oldest, time_ms).await?;
+            if first > oldest {
+                // The log may have been cleaned during the search.
+                if lake.read_entry(first - 1).await?.is_none() && lake.oldest_version().await? > Some(oldest)
+                {
+                    return self.locate(lake).await;
+                }
+                return at(Start::Version(first));
+            }
+            let read = lake.read_backlog_entry(oldest).await?;
+            // If it was cleaned away just now, its time is unknown.
+            let committed_ms =
+                read.bytes.as_ref().map_or(time_ms, |_| stamp_ms(&read).unwrap_or(read.written_ms));
+            let before_oldest =
+                system_time(committed_ms).map(|committed| BeforeOldest { version: oldest, committed });
+            Ok(ResolvedStart { start: Start::Earliest, before_oldest })
+        })
     }
 }
 

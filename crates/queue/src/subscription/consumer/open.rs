@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
@@ -28,7 +29,15 @@ use crate::subscription::{SubscriptionOptions, SubscriptionType};
 
 impl Subscription {
     /// Consumes a subscription, and creates it if there is none of this name.
-    pub(crate) async fn open(
+    pub(crate) fn open(
+        lake: &Lake,
+        name: SubscriptionName,
+        options: SubscriptionOptions,
+    ) -> BoxFuture<'_, Result<Self, CoreError>> {
+        Box::pin(Self::open_unboxed(lake, name, options))
+    }
+
+    async fn open_unboxed(
         lake: &Lake,
         name: SubscriptionName,
         options: SubscriptionOptions,
