@@ -1,10 +1,8 @@
 //! The losses that `receive` meets: a warning for each, and their summary.
 
-use std::ops::RangeInclusive;
-
 use crate::model::units::grouped;
 use crate::output::console::warn;
-use s3mq_queue::LostFile;
+use s3mq_queue::{Error, Loss};
 
 #[derive(Default)]
 pub(super) struct Losses {
@@ -16,16 +14,19 @@ pub(super) struct Losses {
 }
 
 impl Losses {
-    pub(super) fn report_file(&mut self, file: &LostFile) {
-        warn(&file.to_string());
-        self.files += 1;
-        self.messages = self.messages.saturating_add(file.rows.unwrap_or(0));
-        self.has_uncounted |= file.rows.is_none();
-    }
-
-    pub(super) fn report_versions(&mut self, gone: &RangeInclusive<u64>) {
-        warn(&format!("versions {} to {} expired before they were acknowledged", gone.start(), gone.end()));
-        self.versions += gone.end() - gone.start() + 1;
+    /// Returns the error unless it reports a loss, after which the consumer goes on.
+    pub(super) fn report(&mut self, error: Error) -> Result<(), Error> {
+        match error.loss() {
+            None => return Err(error),
+            Some(Loss::Versions(versions)) => self.versions += versions,
+            Some(Loss::File { messages }) => {
+                self.files += 1;
+                self.messages = self.messages.saturating_add(messages.unwrap_or(0));
+                self.has_uncounted |= messages.is_none();
+            }
+        }
+        warn(&error.to_string());
+        Ok(())
     }
 
     /// `None` if nothing was lost.

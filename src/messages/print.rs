@@ -9,7 +9,7 @@ use time::OffsetDateTime;
 
 use super::output::Output;
 use crate::output::console::warn;
-use s3mq_queue::{BatchPart, Position};
+use s3mq_queue::{MessageBatch, Position};
 
 /// Messages are written once they have this many bytes.
 const WRITE_BYTES: usize = 128 << 10;
@@ -69,13 +69,9 @@ impl Printer {
     }
 
     /// Returns once the operating system has taken all of the messages.
-    pub(super) fn print(
-        &mut self,
-        part: &BatchPart,
-        positions: impl Iterator<Item = Position>,
-    ) -> io::Result<()> {
-        let commit_time = part.batch.commit_time().filter(|_| self.format == Format::Json).and_then(rfc3339);
-        for ((message, key), position) in part.messages().zip(part.keys()).zip(positions) {
+    pub(super) fn print(&mut self, batch: &MessageBatch) -> io::Result<()> {
+        let commit_time = batch.commit_time().filter(|_| self.format == Format::Json).and_then(rfc3339);
+        for ((message, key), position) in batch.data().zip(batch.keys()).zip(batch.positions()) {
             let (head, delimiter) = match &self.key_delimiter {
                 Some(delimiter) => (key.unwrap_or_default(), delimiter.as_str()),
                 None => ("", ""),

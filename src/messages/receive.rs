@@ -17,9 +17,8 @@ use crate::model::units::{Seconds, count, parse_ms};
 use crate::output::console::warn;
 use crate::transport::delta::resolve_start;
 use s3mq_queue::{
-    Consumer, ConsumerOptions, Delivery, Lake, Messages, Position, QueueError, Received, Start, StartAt,
-    Subscription, SubscriptionError, SubscriptionHandle, SubscriptionName, SubscriptionOptions,
-    SubscriptionType,
+    Error, ErrorKind, Lake, MessageBatch, Queue, QueueConsumer, QueueSubscription, Receipt, StartAt,
+    SubscriptionName, SubscriptionType,
 };
 
 /// How much of the data files is fetched ahead of the output.
@@ -71,6 +70,12 @@ pub(crate) struct ReceiveOptions {
     ignore_removes: bool,
 }
 
+impl ReceiveOptions {
+    fn prints_keys(&self) -> bool {
+        self.key_delimiter.is_some() || self.format == Format::Json
+    }
+}
+
 /// Prints messages until the count, the tip, `stop`, or the reader's end.
 pub(crate) async fn receive(
     lake: &Lake,
@@ -78,23 +83,17 @@ pub(crate) async fn receive(
     options: &ReceiveOptions,
     stop: &CancellationToken,
 ) -> Result<Exit, Failure> {
-    let has_keys = options.key_delimiter.is_some() || options.format == Format::Json;
-    let lake = if has_keys { lake.with_keys().bound() } else { lake.bound() };
+    let lake = lake.bound();
     let printer = Printer::new(options.format, options.key_delimiter.clone()).map_err(cannot_write)?;
     let Some(start) =
         stop.run_until_cancelled(resolve_start(start, &lake, options.subscription.as_ref())).await
     else {
         return Ok(Exit::Interrupted);
     };
-    let queue = ConsumerOptions {
-        start: start?,
-        max_inflight_bytes: INFLIGHT_BYTES,
-        ignore_removes: options.ignore_removes,
-        ..ConsumerOptions::default()
-    };
+    let start = start?.into();
     let left = options.count.map_or(usize::MAX, |count| count as usize);
     let mut receiver = Receiver {
-        lake,
+        queue: Queue::of_checked(lake),
         options,
         stop,
         printer: Some(printer),
@@ -103,8 +102,8 @@ pub(crate) async fn receive(
         losses: Losses::default(),
     };
     let read = match &options.subscription {
-        None => receiver.read_table(queue).await,
-        Some(name) => receiver.read_subscription(name, queue).await,
+        None => receiver.read_table(start).await,
+        Some(name) => receiver.read_subscription(name, start).await,
     };
     let losses = receiver.losses.summary();
     if !stop.is_cancelled() && read.is_ok() {
@@ -117,76 +116,72 @@ pub(crate) async fn receive(
 }
 
 struct Receiver<'a> {
-    lake: Lake,
+    queue: Queue,
     options: &'a ReceiveOptions,
     stop: &'a CancellationToken,
     /// `None` once a write was given up.
     printer: Option<Printer>,
     /// Messages of the subscription that are written and not acknowledged yet.
-    written: Vec<Messages>,
+    written: Vec<Receipt>,
     /// How many messages are still wanted.
     left: usize,
     losses: Losses,
 }
 
-fn warn_of_retractions(batch: &s3mq_queue::ReceivedBatch) {
+fn warn_of_retractions(has_some: bool) {
     static WARNED: std::sync::Once = std::sync::Once::new();
-    if batch.retractions > 0 {
+    if has_some {
         WARNED.call_once(|| warn("the table has retractions (rows with diff < 0), which are not printed"));
     }
 }
 
 impl Receiver<'_> {
-    async fn read_table(&mut self, queue: ConsumerOptions) -> Result<(), Failure> {
-        let Some(opened) = self.stop.run_until_cancelled(Consumer::open(&self.lake, queue)).await else {
-            return Ok(());
-        };
-        let mut consumer = opened.map_err(queue_failure)?;
+    async fn read_table(&mut self, start: StartAt) -> Result<(), Failure> {
+        let builder = self
+            .queue
+            .consumer()
+            .start(start)
+            .keys(self.options.prints_keys())
+            .max_inflight_bytes(INFLIGHT_BYTES)
+            .ignore_removes(self.options.ignore_removes);
+        let Some(opened) = self.stop.run_until_cancelled(builder.open()).await else { return Ok(()) };
+        let mut consumer = opened.map_err(failure)?;
         if let Some(gone) = consumer.missing_history() {
             warn(&format!("versions {} to {} have expired", gone.start(), gone.end()));
         }
-        let tip = if self.options.follow { u64::MAX } else { self.tip(&consumer)? };
-        if consumer.first_version() > tip.saturating_add(1) {
-            return Err(Failure::usage(format!(
-                "--start is beyond the latest version, {tip}; wait for it with --follow"
-            )));
-        }
         if !self.options.follow {
-            consumer.ask();
+            let tip = self.tip(&consumer)?;
+            if consumer.first_version() > tip + 1 {
+                return Err(Failure::usage(format!(
+                    "--start is beyond the latest version, {tip}; wait for it with --follow"
+                )));
+            }
+            consumer.end_after(tip);
         }
         while self.wants_more()
-            && let Some(next) = self.stop.run_until_cancelled(consumer.next_or_nothing()).await
+            && let Some(next) = self.stop.run_until_cancelled(consumer.receive_batch(self.left)).await
         {
-            match next.map_err(queue_failure)? {
-                Some(Received::Batch(batch)) if batch.version <= tip => {
-                    warn_of_retractions(&batch);
-                    let (count, first) = (batch.len().min(self.left), batch.position);
-                    let positions = (first.message..).map(move |message| Position { message, ..first });
-                    self.write(count, move |printer| printer.print(&batch.part(0..count), positions)).await?;
-                }
-                Some(Received::Lost(file)) if file.version <= tip => self.losses.report_file(&file),
-                Some(Received::End(_)) => {}
-                _ => break,
+            warn_of_retractions(consumer.has_retractions());
+            match next {
+                Ok(batch) => drop(self.write(batch).await?),
+                Err(error) if error.kind() == ErrorKind::Closed => break,
+                Err(error) => self.losses.report(error).map_err(failure)?,
             }
         }
         Ok(())
     }
 
-    async fn read_subscription(
-        &mut self,
-        name: &SubscriptionName,
-        queue: ConsumerOptions,
-    ) -> Result<(), Failure> {
+    async fn read_subscription(&mut self, name: &SubscriptionName, start: StartAt) -> Result<(), Failure> {
         self.with_printer(Printer::resume).await?;
-        let Some(opened) = self.stop.run_until_cancelled(self.subscribe(name, queue)).await else {
+        let Some(opened) = self.stop.run_until_cancelled(self.subscribe(name, start)).await else {
             return Ok(());
         };
-        let (mut subscription, goal) = opened?;
-        let delivered = self.deliver(&mut subscription, goal).await;
+        let (mut subscription, tip) = opened?;
+        let delivered = self.deliver(&mut subscription, tip).await;
         // What was written is acknowledged and saved, also after a failure.
-        let acknowledged = self.acknowledge(&subscription).await;
+        let acknowledged = self.acknowledge().await;
         let closed = match within(STOP_GRACE, self.stop, subscription.close()).await {
-            Some(closed) => closed.map_err(subscription_failure),
+            Some(closed) => closed.map_err(failure),
             None => Err(Failure::runtime(
                 "interrupted while the store didn't answer; the next run may repeat the last messages",
             )),
@@ -194,87 +189,79 @@ impl Receiver<'_> {
         delivered.and(acknowledged).and(closed)
     }
 
+    /// Also returns the version to stop after.
     async fn subscribe(
         &self,
         name: &SubscriptionName,
-        queue: ConsumerOptions,
-    ) -> Result<(Subscription, Option<Goal>), Failure> {
-        let at_tip = ConsumerOptions { start: Start::Latest, ..queue.clone() };
-        let tip = match self.options.follow {
+        start: StartAt,
+    ) -> Result<(QueueSubscription, Option<u64>), Failure> {
+        let Self { queue, options, .. } = self;
+        let tip = match options.follow {
             true => None,
-            false => Some(self.tip(&Consumer::open(&self.lake, at_tip).await.map_err(queue_failure)?)?),
+            false => Some(self.tip(&queue.consumer().start(StartAt::Latest).open().await.map_err(failure)?)?),
         };
-        let open = |subscription_type| {
-            let options = SubscriptionOptions {
-                subscription_type,
-                consumer: queue.clone(),
-                lease: self.options.lease_seconds.as_duration(),
-                ack_interval: Duration::from_millis(self.options.ack_interval_ms),
-                ..Default::default()
-            };
-            Subscription::open(&self.lake, name.clone(), options)
-        };
-        let given = self.options.subscription_type;
-        let (opened, kind) = match open(given.unwrap_or_default()).await {
-            Err(SubscriptionError::OtherType { existing, .. }) if given.is_none() => {
-                (open(existing).await, existing)
-            }
-            opened => (opened, given.unwrap_or_default()),
-        };
-        let goal = tip.map(|tip| Goal { tip, is_shared: kind.has_members() });
-        Ok((opened.map_err(subscription_failure)?, goal))
+        let mut builder = queue
+            .subscription(&name.to_string())
+            .start(start)
+            .keys(options.prints_keys())
+            .max_inflight_bytes(INFLIGHT_BYTES)
+            .ignore_removes(options.ignore_removes)
+            .lease(options.lease_seconds.as_duration())
+            .ack_interval(Duration::from_millis(options.ack_interval_ms));
+        if let Some(subscription_type) = options.subscription_type {
+            builder = builder.subscription_type(subscription_type);
+        }
+        Ok((builder.open().await.map_err(failure)?, tip))
     }
 
-    async fn deliver(&mut self, subscription: &mut Subscription, goal: Option<Goal>) -> Result<(), Failure> {
-        // Versions without messages move the cursor and deliver nothing, so the goal is checked by time.
+    async fn deliver(
+        &mut self,
+        subscription: &mut QueueSubscription,
+        tip: Option<u64>,
+    ) -> Result<(), Failure> {
+        // Versions without messages move the cursor and deliver nothing, so the tip is checked by time.
         let mut checks = interval(TIP_CHECK_INTERVAL);
         while self.wants_more() {
-            let delivery = tokio::select! {
+            let next = tokio::select! {
                 biased;
                 () = self.stop.cancelled() => break,
                 _ = checks.tick() => {
-                    self.acknowledge(subscription).await?;
-                    if let Some(goal) = &goal {
-                        let is_reached = self.stop.run_until_cancelled(goal.is_reached(subscription));
-                        if is_reached.await.unwrap_or(Ok(true)).map_err(subscription_failure)? {
+                    self.acknowledge().await?;
+                    if let Some(tip) = tip {
+                        let is_reached = self.stop.run_until_cancelled(subscription.is_acknowledged_through(tip));
+                        if is_reached.await.unwrap_or(Ok(true)).map_err(failure)? {
                             break;
                         }
                     }
                     checks.reset();
                     continue;
                 }
-                delivery = subscription.receive(self.left) => delivery.map_err(subscription_failure)?,
+                next = subscription.receive_batch(self.left) => next,
                 // One sync serves all deliveries that were ready.
                 () = std::future::ready(()), if !self.written.is_empty() => {
-                    self.acknowledge(subscription).await?;
+                    self.acknowledge().await?;
                     continue;
                 }
             };
-            match delivery {
-                Delivery::Messages(messages) => {
-                    warn_of_retractions(messages.part().batch);
-                    let printed = messages.clone();
-                    let print =
-                        move |printer: &mut Printer| printer.print(&printed.part(), printed.positions());
-                    if self.write(messages.len(), print).await? {
-                        self.written.push(messages);
-                    }
+            match next {
+                Ok(batch) => {
+                    warn_of_retractions(batch.has_retractions());
+                    let receipt = self.write(batch).await?;
+                    self.written.extend(receipt);
                     if !self.is_to_a_file() {
-                        self.acknowledge(subscription).await?;
+                        self.acknowledge().await?;
                     }
                 }
-                Delivery::Lost(file) => self.losses.report_file(&file),
-                Delivery::Removed(gone) => self.losses.report_versions(&gone),
-                Delivery::End(_) => {}
+                Err(error) => self.losses.report(error).map_err(failure)?,
             }
         }
         Ok(())
     }
 
     /// The latest version when `consumer` was opened.
-    fn tip(&self, consumer: &Consumer) -> Result<u64, Failure> {
-        consumer.latest().ok_or_else(|| {
-            let place = self.lake.describe();
+    fn tip(&self, consumer: &QueueConsumer) -> Result<u64, Failure> {
+        consumer.latest_version().ok_or_else(|| {
+            let place = self.queue.url();
             Failure::runtime(format!(
                 "there is no table at {place}; check --lake-path, or wait for it with --follow"
             ))
@@ -290,62 +277,40 @@ impl Receiver<'_> {
     }
 
     /// Acknowledges what was written, once a file has it on its disk.
-    async fn acknowledge(&mut self, subscription: &SubscriptionHandle) -> Result<(), Failure> {
+    async fn acknowledge(&mut self) -> Result<(), Failure> {
         // Taken first: after a failed sync, the next one may succeed without the bytes.
         let written = std::mem::take(&mut self.written);
         let needs_sync = !written.is_empty() && self.is_to_a_file();
-        if !needs_sync || self.with_printer(|printer| printer.output.sync()).await? {
-            written.iter().for_each(|messages| _ = subscription.ack(messages));
+        if !needs_sync || self.with_printer(|printer| printer.output.sync()).await?.is_some() {
+            written.iter().for_each(Receipt::ack);
         }
         Ok(())
     }
 
-    /// Prints `count` messages, and returns whether all were written. If not, no more are wanted.
-    async fn write(
-        &mut self,
-        count: usize,
-        print: impl FnOnce(&mut Printer) -> io::Result<()> + Send + 'static,
-    ) -> Result<bool, Failure> {
-        let is_written = self.with_printer(print).await?;
-        self.left = if is_written { self.left - count } else { 0 };
-        Ok(is_written)
+    /// Prints a batch, and returns its receipt if all of it was written. If not, no more messages are wanted.
+    async fn write(&mut self, batch: MessageBatch) -> Result<Option<Receipt>, Failure> {
+        let count = batch.len();
+        let receipt =
+            self.with_printer(move |printer| printer.print(&batch).map(|()| batch.into_receipt())).await?;
+        self.left = if receipt.is_some() { self.left - count } else { 0 };
+        Ok(receipt)
     }
 
-    /// Runs `work` on another thread, so that a slow reader or disk holds up neither leases nor signals. Returns whether it
-    /// was done. A reader that has seen enough, such as `head`, is no failure.
-    async fn with_printer(
+    /// Runs `work` on another thread, so that a slow reader or disk holds up neither leases nor signals. Returns `None` if it
+    /// wasn't done. A reader that has seen enough, such as `head`, is no failure.
+    async fn with_printer<T: Send + 'static>(
         &mut self,
-        work: impl FnOnce(&mut Printer) -> io::Result<()> + Send + 'static,
-    ) -> Result<bool, Failure> {
-        let Some(mut printer) = self.printer.take() else { return Ok(false) };
+        work: impl FnOnce(&mut Printer) -> io::Result<T> + Send + 'static,
+    ) -> Result<Option<T>, Failure> {
+        let Some(mut printer) = self.printer.take() else { return Ok(None) };
         let working = spawn_blocking(move || (work(&mut printer), printer));
-        let Some(ended) = within(WRITE_GRACE, self.stop, working).await else { return Ok(false) };
+        let Some(ended) = within(WRITE_GRACE, self.stop, working).await else { return Ok(None) };
         let (done, printer) = ended.map_err(|error| cannot_write(error.into()))?;
         self.printer = Some(printer);
         match done {
-            Ok(()) => Ok(true),
-            Err(error) if has_reader_left(&error) => Ok(false),
+            Ok(done) => Ok(Some(done)),
+            Err(error) if has_reader_left(&error) => Ok(None),
             Err(error) => Err(cannot_write(error)),
-        }
-    }
-}
-
-/// A subscription is read until everything up to the version `tip` is acknowledged.
-struct Goal {
-    tip: u64,
-    /// Whether the subscription has members. What the others have counts too: it comes to this one if they have crashed.
-    is_shared: bool,
-}
-
-impl Goal {
-    async fn is_reached(&self, own: &SubscriptionHandle) -> Result<bool, SubscriptionError> {
-        let is_through = own.mark_delete_position().version > self.tip;
-        match self.is_shared {
-            true if is_through || own.is_standby() => {
-                own.flush().await?;
-                Ok(own.acknowledged_until().await?.version > self.tip)
-            }
-            _ => Ok(is_through),
         }
     }
 }
@@ -354,13 +319,10 @@ fn cannot_write(error: io::Error) -> Failure {
     Failure::runtime(format!("standard output could not be written: {error}"))
 }
 
-fn queue_failure(error: QueueError) -> Failure {
-    if error.is_loss() { Failure { exit: Exit::Lossy, ..error.into() } } else { error.into() }
-}
-
-fn subscription_failure(error: SubscriptionError) -> Failure {
-    match error {
-        SubscriptionError::Queue(error) => queue_failure(error),
-        error => error.into(),
+fn failure(error: Error) -> Failure {
+    if error.kind() == ErrorKind::Broken {
+        Failure { exit: Exit::Lossy, ..error.into() }
+    } else {
+        error.into()
     }
 }

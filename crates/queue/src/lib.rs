@@ -55,6 +55,8 @@ pub use data::parquet_file::{DataCompression, DataEncoding};
 pub use error::ErrorKind;
 #[doc(no_inline)]
 pub use low_level::*;
+#[doc(hidden)]
+pub use queue::Loss;
 pub use queue::{
     Confirmation, ConsumerBuilder, Error, Message, MessageBatch, ProducerBuilder, Queue, QueueBuilder,
     QueueConsumer, QueueProducer, QueueSubscription, Receipt, Statistics, SubscriptionBuilder,

@@ -13,7 +13,9 @@ impl From<s3mq_queue::Error> for Failure {
     fn from(error: s3mq_queue::Error) -> Self {
         match std::error::Error::source(&error).and_then(|source| source.downcast_ref()) {
             Some(source) => failure(source),
-            None if error.kind() == ErrorKind::Invalid => Self::usage(error.to_string()),
+            None if matches!(error.kind(), ErrorKind::Invalid | ErrorKind::NotFound) => {
+                Self::usage(error.to_string())
+            }
             None => Self::runtime(error.to_string()),
         }
     }

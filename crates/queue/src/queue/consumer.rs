@@ -1,5 +1,6 @@
 //! The consumer without a subscription.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -57,6 +58,13 @@ impl ConsumerBuilder {
         self
     }
 
+    /// For the `s3mq` command, which saves the time of reading keys that it doesn't print.
+    #[doc(hidden)]
+    pub fn keys(mut self, keys: bool) -> Self {
+        self.options.with_keys = keys;
+        self
+    }
+
     /// The options for reading the table, without the start.
     pub(super) fn checked(&self) -> Result<ConsumerOptions, Error> {
         let (name, interval) = match self.options.poll {
@@ -71,7 +79,13 @@ impl ConsumerBuilder {
         let (options, lake) = (self.checked()?, self.queue.lake.bound());
         let options = ConsumerOptions { start: resolve(self.start, &lake).await?, ..options };
         let consumer = Consumer::open(&lake, options).await?;
-        Ok(QueueConsumer { consumer, rest: None, failure: None })
+        Ok(QueueConsumer {
+            consumer,
+            rest: None,
+            last_version: u64::MAX,
+            has_retractions: false,
+            failure: None,
+        })
     }
 }
 
@@ -83,6 +97,8 @@ pub struct QueueConsumer {
     consumer: Consumer,
     /// A batch, and the index of its next message.
     rest: Option<(Arc<ReceivedBatch>, usize)>,
+    last_version: u64,
+    has_retractions: bool,
     failure: Option<Error>,
 }
 
@@ -109,12 +125,47 @@ impl QueueConsumer {
                 self.rest = Some((batch, end));
                 return Ok(messages);
             }
-            match self.consumer.next().await {
-                Ok(Received::Batch(batch)) => self.rest = Some((Arc::new(batch), 0)),
-                Ok(Received::Lost(file)) => return Err(Error::new(ErrorKind::Lost, file.to_string())),
-                Ok(Received::End(_)) => {}
+            match self.consumer.next_or_nothing().await {
+                Ok(Some(Received::Batch(batch))) if batch.version <= self.last_version => {
+                    self.has_retractions |= batch.retractions > 0;
+                    self.rest = Some((Arc::new(batch), 0));
+                }
+                Ok(Some(Received::Lost(file))) if file.version <= self.last_version => {
+                    return Err(Error::lost_file(&file));
+                }
+                Ok(Some(Received::End(_))) => {}
+                Ok(_) => self.failure = Some(Error::new(ErrorKind::Closed, "the last version was received")),
                 Err(error) => self.failure = Some(error.into()),
             }
         }
+    }
+}
+
+/// For `s3mq receive`.
+#[doc(hidden)]
+impl QueueConsumer {
+    pub fn first_version(&self) -> u64 {
+        self.consumer.first_version()
+    }
+
+    /// The latest version when it was opened; `None` if there was no table.
+    pub fn latest_version(&self) -> Option<u64> {
+        self.consumer.latest()
+    }
+
+    /// Versions before the earliest that is left.
+    pub fn missing_history(&self) -> Option<RangeInclusive<u64>> {
+        self.consumer.missing_history()
+    }
+
+    /// Ends with [`ErrorKind::Closed`] after this version, which must exist.
+    pub fn end_after(&mut self, version: u64) {
+        self.last_version = version;
+        self.consumer.ask();
+    }
+
+    /// Whether rows with `diff < 0` were left out so far.
+    pub fn has_retractions(&self) -> bool {
+        self.has_retractions
     }
 }

@@ -1,8 +1,10 @@
 //! The one error of the front door.
 
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use crate::consume::received::LostFile;
 use crate::data::columns::OptionalColumn;
 use crate::error::{CoreError, ErrorKind, Obstacle};
 use crate::log::lake::Lake;
@@ -15,6 +17,7 @@ use crate::storage::{Cause, ConfigError, StoreError};
 pub struct Error {
     kind: ErrorKind,
     remedy: Option<Remedy>,
+    loss: Option<Loss>,
     message: String,
     source: Option<Source>,
 }
@@ -22,6 +25,14 @@ pub struct Error {
 /// The source of an [`Error`]. Private errors convert into it as their released types.
 #[derive(Clone, Debug)]
 pub(crate) struct Source(pub Arc<dyn std::error::Error + Send + Sync>);
+
+/// How much was lost.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub enum Loss {
+    File { messages: Option<u64> },
+    Versions(u64),
+}
 
 impl Error {
     /// What went wrong.
@@ -34,8 +45,27 @@ impl Error {
         self.remedy
     }
 
+    /// For the `s3mq` command, which sums up the errors of the kind [`ErrorKind::Lost`].
+    #[doc(hidden)]
+    pub fn loss(&self) -> Option<Loss> {
+        self.loss
+    }
+
+    pub(super) fn lost_file(file: &LostFile) -> Self {
+        Self {
+            loss: Some(Loss::File { messages: file.rows }),
+            ..Self::new(ErrorKind::Lost, file.to_string())
+        }
+    }
+
+    pub(super) fn lost_versions(gone: RangeInclusive<u64>) -> Self {
+        let (first, last) = gone.into_inner();
+        let message = format!("versions {first} to {last} expired before they were acknowledged");
+        Self { loss: Some(Loss::Versions(last - first + 1)), ..Self::new(ErrorKind::Lost, message) }
+    }
+
     pub(super) fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
-        Self { kind, remedy: None, message: message.into(), source: None }
+        Self { kind, remedy: None, loss: None, message: message.into(), source: None }
     }
 
     pub(super) fn invalid(message: String) -> Self {
@@ -47,7 +77,7 @@ impl Error {
     }
 
     pub(super) fn from_store(kind: ErrorKind, error: StoreError) -> Self {
-        Self { kind, remedy: None, message: error.to_string(), source: Some(error.into()) }
+        Self { kind, remedy: None, loss: None, message: error.to_string(), source: Some(error.into()) }
     }
 
     /// The error of the first request, which shows whether the settings are right.
@@ -63,7 +93,7 @@ impl Error {
 
     pub(super) fn from_config(error: ConfigError) -> Self {
         let (remedy, message) = (error.remedy(), error.to_string());
-        Self { kind: ErrorKind::Invalid, remedy, message, source: Some(Source(Arc::new(error))) }
+        Self { kind: ErrorKind::Invalid, remedy, loss: None, message, source: Some(Source(Arc::new(error))) }
     }
 }
 
@@ -77,7 +107,7 @@ impl From<CoreError> for Error {
             }
             _ => error.to_string(),
         };
-        Self { kind, remedy, message, source: Some(error.into()) }
+        Self { kind, remedy, loss: None, message, source: Some(error.into()) }
     }
 }
 

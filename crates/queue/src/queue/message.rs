@@ -129,6 +129,19 @@ impl MessageBatch {
         part.batch.position_of(part.messages.start)
     }
 
+    /// For `s3mq receive`: the place of each message.
+    #[doc(hidden)]
+    pub fn positions(&self) -> impl Iterator<Item = Position> {
+        let part = self.part();
+        part.messages.map(move |index| part.batch.position_of(index))
+    }
+
+    /// For `s3mq receive`: whether rows of its data file with `diff < 0` were left out.
+    #[doc(hidden)]
+    pub fn has_retractions(&self) -> bool {
+        self.part().batch.retractions > 0
+    }
+
     /// See [`Message::commit_time`].
     pub fn commit_time(&self) -> Option<SystemTime> {
         self.part().batch.commit_time()

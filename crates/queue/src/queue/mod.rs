@@ -17,8 +17,8 @@ use std::time::Duration;
 use tokio::sync::OnceCell;
 
 pub use self::consumer::{ConsumerBuilder, QueueConsumer};
-pub use self::error::Error;
 pub(crate) use self::error::Source;
+pub use self::error::{Error, Loss};
 pub use self::message::{Message, MessageBatch};
 pub use self::options::QueueBuilder;
 pub use self::producer::{Confirmation, QueueProducer};

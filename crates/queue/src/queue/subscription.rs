@@ -3,9 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{
-    ConsumerBuilder, Error, ErrorKind, Message, MessageBatch, Queue, check_duration, name_of, resolve,
-};
+use super::{ConsumerBuilder, Error, Message, MessageBatch, Queue, check_duration, name_of, resolve};
 use crate::consume::consumer::ConsumerOptions;
 use crate::consume::position::Position;
 use crate::consume::start_at::StartAt;
@@ -99,8 +97,14 @@ impl SubscriptionBuilder {
         Self { reading: self.reading.ignore_removes(ignore_removes), ..self }
     }
 
+    /// See [`ConsumerBuilder::keys`].
+    #[doc(hidden)]
+    pub fn keys(self, keys: bool) -> Self {
+        Self { reading: self.reading.keys(keys), ..self }
+    }
+
     /// Consumes the subscription, and creates it if there is none. If it has a consumer, `Exclusive` fails with
-    /// [`ErrorKind::InUse`], `Failover` waits here until that one ends, and the other types join it.
+    /// [`ErrorKind::InUse`](crate::ErrorKind::InUse), `Failover` waits here until that one ends, and the other types join it.
     pub async fn open(self) -> Result<QueueSubscription, Error> {
         let (name, reading) = (name_of(&self.name)?, self.reading.checked()?);
         let SubscriptionOptions { lease, ack_interval, nack_delay, ack_timeout, .. } = self.options;
@@ -137,7 +141,7 @@ impl SubscriptionBuilder {
 /// Call [`close`](QueueSubscription::close) at the end. Dropping it is like a crash: the last acknowledgements are lost,
 /// and others take over when its lease has ended.
 ///
-/// After an error of the kind [`ErrorKind::Lost`] it goes on. After any other, it delivers nothing more.
+/// After an error of the kind [`ErrorKind::Lost`](crate::ErrorKind::Lost) it goes on. After any other, it delivers nothing more.
 #[derive(Debug)]
 pub struct QueueSubscription {
     subscription: Subscription,
@@ -159,7 +163,6 @@ impl QueueSubscription {
     /// Waits for the next message, and returns it with those that follow in its data file: `max` at most, and no more than
     /// 1,000 or 5 MiB.
     pub async fn receive_batch(&mut self, max: usize) -> Result<MessageBatch, Error> {
-        let lost = |what: String| Err(Error::new(ErrorKind::Lost, what));
         loop {
             if let Some(failure) = &self.failure {
                 return Err(failure.clone());
@@ -168,11 +171,8 @@ impl QueueSubscription {
                 Ok(Delivery::Messages(messages)) => {
                     return Ok(MessageBatch::delivered(messages, &self.control.handle));
                 }
-                Ok(Delivery::Lost(file)) => return lost(file.to_string()),
-                Ok(Delivery::Removed(gone)) => {
-                    let (first, last) = gone.into_inner();
-                    return lost(format!("versions {first} to {last} expired before they were acknowledged"));
-                }
+                Ok(Delivery::Lost(file)) => return Err(Error::lost_file(&file)),
+                Ok(Delivery::Removed(gone)) => return Err(Error::lost_versions(gone)),
                 Ok(Delivery::End(_)) => {}
                 Err(error) => self.failure = Some(error.into()),
             }
@@ -187,6 +187,12 @@ impl QueueSubscription {
     /// Like [`Queue::statistics`], but a later call reads only what has changed. Acknowledgements count once they are saved.
     pub async fn statistics(&self) -> Result<Statistics, Error> {
         self.control.statistics().await
+    }
+
+    /// For `s3mq receive`: whether everything up to this version is acknowledged.
+    #[doc(hidden)]
+    pub async fn is_acknowledged_through(&self, version: u64) -> Result<bool, Error> {
+        Ok(self.control.handle.is_acknowledged_through(version).await?)
     }
 
     /// For other tasks, to flush and get statistics while this one waits for a message.

@@ -166,6 +166,17 @@ impl SubscriptionHandle {
         Box::pin(async move { Ok(directory::read(&self.lake, &self.name).await?.0.mark_delete()) })
     }
 
+    /// Whether everything up to `version` is acknowledged. What other members have counts too: it comes to this one if they
+    /// have crashed.
+    pub(crate) async fn is_acknowledged_through(&self, version: u64) -> Result<bool, CoreError> {
+        let is_own_done = self.mark_delete_position().version > version;
+        if !self.options.subscription_type.has_members() || !(is_own_done || self.is_standby()) {
+            return Ok(is_own_done);
+        }
+        self.save().await?;
+        Ok(self.saved_mark_delete().await?.version > version)
+    }
+
     /// Whether this consumer has no part of the subscription, and waits to take over from another.
     pub fn is_standby(&self) -> bool {
         self.slots.lock().mark_delete().is_none()
