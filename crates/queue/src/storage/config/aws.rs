@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use aws_config::profile::{self, ProfileSet};
+use aws_config::profile::{self, Profile, ProfileSet};
 use aws_runtime::env_config::property::PropertiesKey;
 use futures::FutureExt;
 
@@ -50,11 +50,7 @@ impl AwsSettings {
 /// The command that signs in for the selected profile, if its credentials come from signing in.
 pub(in crate::storage) fn login_command(variable: impl Fn(&str) -> Option<String>) -> Option<String> {
     let profiles = profiles(variable).ok()?;
-    let selected = profiles.get_profile(profiles.selected_profile());
-    let sources =
-        std::iter::successors(selected, |profile| profiles.get_profile(profile.get("source_profile")?));
-    // A profile may be its own source.
-    sources.take(profiles.profiles().count()).find_map(|profile| {
+    source_profiles(&profiles).find_map(|profile| {
         let kinds =
             [("login_session", "login"), ("sso_session", "sso login"), ("sso_start_url", "sso login")];
         let (_, command) = kinds.into_iter().find(|(key, _)| profile.get(key).is_some())?;
@@ -62,7 +58,16 @@ pub(in crate::storage) fn login_command(variable: impl Fn(&str) -> Option<String
     })
 }
 
-fn profiles(variable: impl Fn(&str) -> Option<String>) -> Result<ProfileSet, String> {
+/// The selected profile, and those that it takes a role from.
+pub(in crate::storage) fn source_profiles(profiles: &ProfileSet) -> impl Iterator<Item = &Profile> {
+    let selected = profiles.get_profile(profiles.selected_profile());
+    let sources =
+        std::iter::successors(selected, |profile| profiles.get_profile(profile.get("source_profile")?));
+    // A profile may be its own source.
+    sources.take(profiles.profiles().count())
+}
+
+pub(in crate::storage) fn profiles(variable: impl Fn(&str) -> Option<String>) -> Result<ProfileSet, String> {
     let set = PROFILE_VARIABLES.into_iter().filter_map(|name| Some((name.to_owned(), variable(name)?)));
     let environment = set.collect::<HashMap<_, _>>().into();
     // The SDK reads the files with blocking calls, so its future is ready at once.

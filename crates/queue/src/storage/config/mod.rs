@@ -13,7 +13,7 @@ use url::{Host, Url};
 
 use self::address::{Address, USUAL_DOMAIN, is_of_aws, zone_of};
 use self::aws::AwsSettings;
-pub(super) use self::aws::login_command;
+pub(super) use self::aws::{login_command, profiles, source_profiles};
 pub use self::trust::Trust;
 use super::remedy::{Remedy, Wording};
 

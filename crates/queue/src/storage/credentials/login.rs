@@ -15,6 +15,7 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::now;
+use crate::storage::config::{profiles, source_profiles};
 use crate::storage::variables::Variables;
 
 /// A process whose turn takes longer may be frozen.
@@ -37,16 +38,9 @@ pub(super) struct Login {
 impl Login {
     /// The session of the selected profile, or of the profile that it takes a role from.
     pub(super) async fn find(variables: &Variables) -> Option<Self> {
-        let (files, environment, kinds) = Default::default();
-        let name = variables.get("AWS_PROFILE").map(Into::into);
-        let profiles = aws_config::profile::load(&files, &environment, &kinds, name).await.ok()?;
-        let selected = profiles.get_profile(profiles.selected_profile());
-        let sources =
-            std::iter::successors(selected, |profile| profiles.get_profile(profile.get("source_profile")?));
-        // A profile may be its own source.
-        let (session, profile) = sources
-            .take(profiles.profiles().count())
-            .find_map(|profile| Some((profile.get("login_session")?, profile)))?;
+        let profiles = profiles(|name| variables.get(name)).ok()?;
+        let (session, profile) =
+            source_profiles(&profiles).find_map(|profile| Some((profile.get("login_session")?, profile)))?;
         let cache = match variables.get("AWS_LOGIN_CACHE_DIRECTORY") {
             Some(directory) => directory.into(),
             None => Path::new(&variables.get("HOME")?).join(".aws/login/cache"),
