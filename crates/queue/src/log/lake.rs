@@ -165,6 +165,10 @@ impl Lake {
         Self::new(&self.store, below.map_err(failed)?)
     }
 
+    pub(crate) fn dead_letter_prefix(&self) -> Result<Prefix, String> {
+        format!("{}-dead-letter", self.prefix).parse()
+    }
+
     pub(crate) fn key(&self, relative: &str) -> String {
         format!("{}{relative}", self.prefix.directory())
     }

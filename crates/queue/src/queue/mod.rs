@@ -92,7 +92,7 @@ impl Queue {
 
     /// The queue of the messages that exceeded [`SubscriptionBuilder::max_redeliveries`], at `PATH-dead-letter`.
     pub fn dead_letters(&self) -> Result<Self, Error> {
-        let prefix = format!("{}-dead-letter", self.lake.prefix()).parse().map_err(Error::invalid)?;
+        let prefix = self.lake.dead_letter_prefix().map_err(Error::invalid)?;
         let lake = Lake::new(self.lake.store(), prefix)?;
         Ok(Self { lake, preflights: self.preflights.clone() })
     }

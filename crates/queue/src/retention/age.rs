@@ -10,9 +10,8 @@ use crate::log::entry::LiveFile;
 use crate::log::lake::Lake;
 use crate::table::key_forms::is_data_file;
 
-/// A file of another client takes a request of its own, so its time is believed if it is this much older than need be. Stores
-/// refuse clocks that are off by a quarter of this.
-const MAX_SKEW_MS: i64 = 3_600_000;
+/// A file of another client takes a request of its own, so its time is believed if it is this much older than need be.
+const AGE_MARGIN_MS: i64 = 4 * crate::storage::MAX_SKEW_MS;
 /// Each run of `send` is a stream of its own, so a table may have many.
 const HEADS_AT_ONCE: usize = 64;
 
@@ -23,7 +22,7 @@ pub(super) async fn split<'a>(
     before_ms: i64,
 ) -> Result<(Vec<&'a LiveFile>, Vec<&'a LiveFile>), CoreError> {
     let (old, young) = files.split_at(files.partition_point(|file| file.committed_ms < before_ms));
-    let is_sure = |file: &&LiveFile| file.origin.is_none() && file.committed_ms < before_ms - MAX_SKEW_MS;
+    let is_sure = |file: &&LiveFile| file.origin.is_none() && file.committed_ms < before_ms - AGE_MARGIN_MS;
     let (mut expired, unsure): (Vec<_>, Vec<_>) = old.iter().partition(is_sure);
     let mut kept = Vec::from_iter(young);
     let streams = streams(unsure);
@@ -85,7 +84,9 @@ async fn written_ms(lake: &Lake, file: &LiveFile) -> Result<i64, CoreError> {
     let path = percent_encoding::percent_decode_str(&file.path).decode_utf8_lossy();
     match lake.data_key(&path) {
         // A file that only seems to be missing must not expire early, nor the files before it.
-        Ok(key) if !has_it => Ok(lake.written_ms(&key).await?.unwrap_or(file.committed_ms + MAX_SKEW_MS / 4)),
+        Ok(key) if !has_it => {
+            Ok(lake.written_ms(&key).await?.unwrap_or(file.committed_ms + AGE_MARGIN_MS / 4))
+        }
         _ => Ok(file.committed_ms),
     }
 }

@@ -69,6 +69,7 @@ pub use requests::{RequestBreakdown, RequestRow, Requests};
 pub(crate) use retry::{Backoff, MAX_BACKOFF, counting_attempts, poll_options};
 pub(crate) use round_trips::measure_round_trips;
 pub use round_trips::{RoundTrip, Trip, advice_on_slow_gets};
+pub(crate) use store_clock::MAX_SKEW_MS;
 pub use store_clock::StoreClock;
 pub use uploads::UploadSettings;
 pub(crate) use variables::Variables;

@@ -7,6 +7,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 
+/// Stores refuse the requests of a clock that is further off.
+pub(crate) const MAX_SKEW_MS: i64 = 15 * 60_000;
+
 /// Where the store's clock minus ours may lie, in microseconds: the lowest and the highest offset.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct OffsetBounds(Option<(i64, i64)>);

@@ -9,11 +9,9 @@ use crate::lease::Record;
 use crate::log::entries::Entries;
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::{CURSOR, SubscriptionName};
+use crate::storage::MAX_SKEW_MS;
 use crate::table::identity::check_entry;
 use crate::table::open::{Opened, open};
-
-/// Stores refuse requests of a clock that is further off.
-const MAX_SKEW_MS: i64 = 900_000;
 
 /// Opens the table, which binds `lake` to it; `None` if there is none yet.
 pub(super) async fn open_if_there(lake: &Lake) -> Result<Option<Opened>, CoreError> {

@@ -50,8 +50,7 @@ pub(super) struct DeadLetters {
 
 impl DeadLetters {
     pub(super) fn new(lake: &Lake, subscription: &SubscriptionName) -> Result<Self, CoreError> {
-        let place = format!("{}-dead-letter", lake.prefix());
-        let place = place.parse().map_err(|problem| lake.cannot("open", problem))?;
+        let place = lake.dead_letter_prefix().map_err(|problem| lake.cannot("open", problem))?;
         let (origin, lake) = (lake.clone(), Lake::new(lake.store(), place)?.bound());
         let options = ProducerOptions::default();
         let recent = RecentEntries::new(options.checkpoint_interval);

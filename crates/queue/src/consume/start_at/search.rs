@@ -12,9 +12,8 @@ use crate::consume::consumer::Start;
 use crate::error::CoreError;
 use crate::log::entries::{Entries, ReadEntry, latest_version, search};
 use crate::log::lake::Lake;
+use crate::storage::MAX_SKEW_MS;
 
-/// Stores refuse a writer whose clock is further off. If the store's time of an entry is later still, it is that of a copy.
-const MAX_SKEW_MS: i64 = 15 * 60_000;
 /// The search ends when this many versions in a row are older than the time.
 const LOOK_BACK: u64 = 128;
 
@@ -107,6 +106,7 @@ fn stored_by_ms(read: &ReadEntry) -> i64 {
     read.written_ms + 999
 }
 
+/// A store's time that is later than any clock's skew explains is that of a copy.
 pub(super) fn counts_from_ms(read: &ReadEntry) -> i64 {
     match stamp_ms(read) {
         Some(stamp_ms) if read.written_ms.saturating_sub(stamp_ms) > MAX_SKEW_MS => stamp_ms,
