@@ -50,7 +50,10 @@ impl Lease {
         holder: &str,
         duration: Duration,
     ) -> Result<Self, LeaseError> {
-        Ok(Self::take(store, key, holder, duration).await?)
+        Self::take(store, key.clone(), holder, duration).await.map_err(|error| match error {
+            error if error.is_about_a_lease() => error.into(),
+            error => LeaseError::Store { key, detail: error.to_string() },
+        })
     }
 }
 

@@ -144,6 +144,14 @@ struct LeaseStatus {
 }
 
 impl Lease {
+    /// The shortest duration. A lease that is shorter than a request runs out before its renewal is answered.
+    pub const MIN_DURATION: Duration = Duration::from_millis(100);
+
+    pub(crate) fn check_duration(given: Duration) -> Result<(), CoreError> {
+        let least = Self::MIN_DURATION;
+        if given < least { Err(CoreError::LeaseTooShort { given, least }) } else { Ok(()) }
+    }
+
     /// Takes the lease at `key` for `duration`; `holder` is shown to others.
     pub(crate) fn take<'a>(
         store: &'a Store,
@@ -152,6 +160,7 @@ impl Lease {
         duration: Duration,
     ) -> BoxFuture<'a, Result<Self, CoreError>> {
         Box::pin(async move {
+            Self::check_duration(duration)?;
             let (object, mut watch) = (LeaseObject::<()>::new(store, key), Watch::default());
             let taken = object.take(&mut watch, holder, duration, |_| Ok(()));
             Ok(taken.await?.keep(duration, || ()))

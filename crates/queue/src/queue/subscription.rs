@@ -8,6 +8,7 @@ use crate::consume::consumer::ConsumerOptions;
 use crate::consume::position::Position;
 use crate::consume::start_at::StartAt;
 use crate::error::CoreError;
+use crate::lease::Lease;
 use crate::storage::Needs;
 use crate::subscription::{
     CloseReason, Delivery, Subscription, SubscriptionHandle, SubscriptionMonitor, SubscriptionOptions,
@@ -70,7 +71,7 @@ impl SubscriptionBuilder {
         self
     }
 
-    /// How long the messages of a crashed or frozen consumer stay reserved for it; 3 s by default.
+    /// How long the messages of a crashed or frozen consumer stay reserved for it; 3 s by default, 100 ms at least.
     pub fn lease(mut self, lease: Duration) -> Self {
         self.options.lease = lease;
         self
@@ -109,8 +110,7 @@ impl SubscriptionBuilder {
         let (name, reading) = (name_of(&self.name)?, self.reading.checked()?);
         let SubscriptionOptions { lease, ack_interval, nack_delay, ack_timeout, .. } = self.options;
         let least = Duration::from_millis(1);
-        // A lease that is shorter than a request runs out before its renewal is answered.
-        check_duration("lease", lease, Duration::from_millis(100))?;
+        check_duration("lease", lease, Lease::MIN_DURATION)?;
         check_duration("ack_interval", ack_interval, least)?;
         check_duration("ack_timeout", ack_timeout.unwrap_or(least), least)?;
         check_duration("nack_delay", nack_delay, Duration::ZERO)?;

@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use object_store::ObjectStoreExt;
 use s3mq_queue::storage::{Config, StorageError, Store};
-use s3mq_queue::{Lake, Lease, Obstacle, OptionalColumn, Producer, ProducerOptions, QueueError, lock_prefix};
+use s3mq_queue::{
+    Lake, Lease, Obstacle, OptionalColumn, Producer, ProducerOptions, QueueError, Subscription,
+    SubscriptionOptions, lock_prefix,
+};
 use s3mq_server::Server;
 
 async fn lake() -> (Server, Lake) {
@@ -41,4 +44,16 @@ async fn a_lock_that_cannot_be_taken_is_an_error_of_the_store() {
     held.release().await;
     lake.store().objects().put(&key, "notes".into()).await.unwrap();
     assert_eq!(refusal().await, Some(Obstacle::LockUnusable));
+}
+
+#[tokio::test]
+async fn a_lease_that_cannot_be_renewed_in_time_is_refused_before_any_request() {
+    let ((_server, lake), lease) = (lake().await, Duration::from_millis(1));
+    let options = SubscriptionOptions { lease, ..SubscriptionOptions::default() };
+    let subscription = Subscription::open(&lake, "s".parse().unwrap(), options).await.unwrap_err();
+    let lease = Lease::acquire(lake.store(), "t/lease".into(), "me", lease).await.unwrap_err();
+    for error in [subscription.to_string(), lease.to_string()] {
+        assert!(error.contains("a lease of 1ms") && error.contains("at least 100ms"), "{error}");
+    }
+    assert_eq!(lake.store().requests().total(), 0);
 }

@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 use super::Subscription;
 use crate::error::CoreError;
-use crate::lease::{POLL, RENEWALS, Taken, Watch};
+use crate::lease::{Lease, POLL, RENEWALS, Taken, Watch};
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
 use crate::random;
@@ -42,6 +42,7 @@ impl Subscription {
         name: SubscriptionName,
         options: SubscriptionOptions,
     ) -> Result<Self, CoreError> {
+        Lease::check_duration(options.lease)?;
         let lake = &lake.bound();
         bind(lake, &name, options.consumer.start).await?;
         let (id, subscription_type) = (random::id(), options.subscription_type);
