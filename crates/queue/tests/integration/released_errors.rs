@@ -5,7 +5,7 @@ use std::time::Duration;
 use object_store::ObjectStoreExt;
 use s3mq_queue::storage::{Config, StorageError, Store};
 use s3mq_queue::{
-    Lake, Lease, Obstacle, OptionalColumn, Producer, ProducerOptions, QueueError, Subscription,
+    Lake, Lease, Obstacle, OptionalColumn, Producer, ProducerOptions, QueueError, Remedy, Subscription,
     SubscriptionOptions, lock_prefix,
 };
 use s3mq_server::Server;
@@ -22,11 +22,18 @@ async fn lake() -> (Server, Lake) {
 async fn a_missing_column_keeps_from_writing_to_the_table() {
     let (_server, lake) = lake().await;
     Producer::open(&lake, ProducerOptions::default()).await.unwrap().finish().await.unwrap();
-    for column in [OptionalColumn::Key, OptionalColumn::DueUs] {
+    // It holds for the whole process; no other test meets this remedy.
+    Remedy::set_wording(|remedy| (remedy == Remedy::NoDueTimes).then_some("drop --due"));
+    assert_eq!(Remedy::NoDueTimes.to_string(), "drop --due");
+    for (column, remedy) in [
+        (OptionalColumn::Key, "; send no keys, or use another table"),
+        (OptionalColumn::DueUs, "; drop --due"),
+    ] {
         let options = ProducerOptions { columns: vec![column], ..ProducerOptions::default() };
         let error = Producer::open(&lake, options).await.unwrap_err();
         assert!(matches!(error, QueueError::Unsupported { action: "write to", .. }), "{error:?}");
         assert_eq!(error.obstacle(), Some(Obstacle::MissingColumn(column)));
+        assert!(error.to_string().ends_with(remedy), "{error}");
     }
 }
 
