@@ -26,6 +26,7 @@ use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 
 use super::config::{Config, Settings, Trust};
 use super::error::StoreError;
+use super::pool::Pool;
 
 /// Returns the client of a simulated store.
 #[cfg(test)]
@@ -37,13 +38,18 @@ fn simulated(config: &Config) -> Option<HttpClient> {
     SIMULATED.get().and_then(|client| client(config))
 }
 
-/// The HTTP client for the queue's requests.
-pub(super) fn client(config: &Config) -> Result<HttpClient, StoreError> {
+/// The HTTP clients for the queue's requests and for the SDK's.
+pub(super) fn clients(config: &Config) -> Result<(HttpClient, SharedHttpClient), StoreError> {
     #[cfg(test)]
     if let Some(simulated) = simulated(config) {
-        return Ok(simulated);
+        return Ok((simulated, direct()));
     }
-    build(config, reqwest::Client::builder().timeout(config.request_timeout))
+    let pool = Pool::shared(config)?;
+    let of_sdk = match config.trust {
+        Trust::System => pool.of_sdk.get_or_init(direct).clone(),
+        Trust::Also(_) | Trust::Anyone => Borrowed(pool.clone().client()).into_shared(),
+    };
+    Ok((pool.client(), of_sdk))
 }
 
 /// The HTTP client for notifications, whose answers have no end.
@@ -57,15 +63,15 @@ pub(super) async fn stream_client(
     }
     let builder = reqwest::Client::builder().read_timeout(read_timeout);
     // Reading the system's certificates takes many milliseconds, and messages may be under way.
-    let builder = builder.tls_built_in_root_certs(!config.plain_http());
     let built = tokio::task::spawn_blocking(move || build(&config, builder)).await;
     built.map_err(|error| StoreError::other(error.to_string()))?
 }
 
-fn build(config: &Config, builder: reqwest::ClientBuilder) -> Result<HttpClient, StoreError> {
+pub(super) fn build(config: &Config, builder: reqwest::ClientBuilder) -> Result<HttpClient, StoreError> {
     let builder = builder
         .user_agent(concat!("s3mq/", env!("CARGO_PKG_VERSION")))
         .connect_timeout(config.connect_timeout())
+        .tls_built_in_root_certs(!config.plain_http())
         .http1_only()
         // No compression: the `Content-Length` must be the length of the object.
         .no_gzip()
@@ -94,13 +100,6 @@ impl Resolve for ShuffledAddresses {
             addresses.shuffle(&mut rand::rng());
             Ok(Box::new(addresses.into_iter()) as Addrs)
         })
-    }
-}
-
-pub(super) fn for_sdk(config: &Config) -> Result<SharedHttpClient, StoreError> {
-    match config.trust {
-        Trust::System => Ok(direct()),
-        Trust::Also(_) | Trust::Anyone => Ok(Borrowed(client(config)?).into_shared()),
     }
 }
 

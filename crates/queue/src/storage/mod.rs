@@ -19,6 +19,7 @@ mod mismatch;
 mod notifications;
 mod observed_reads;
 mod outcome;
+mod pool;
 mod preflight;
 mod purpose;
 pub mod remedy;
@@ -121,11 +122,9 @@ impl Store {
     ) -> Result<Self, StoreError> {
         let state = Arc::new(ConnectionState::default());
         let keys = credentials::Keys::find(&config, variables.clone()).await?;
-        let mut client = HttpClient::new(CountingService {
-            inner: http::client(&config)?,
-            state: state.clone(),
-            wording: config.wording,
-        });
+        let (inner, of_sdk) = http::clients(&config)?;
+        let mut client =
+            HttpClient::new(CountingService { inner, state: state.clone(), wording: config.wording });
         if config.is_directory_bucket() {
             client = express::SessionSigner::around(client, config.config.clone(), Arc::new(keys.clone()));
             state.note_no_start_after();
@@ -159,7 +158,7 @@ impl Store {
         let mut builder = aws_sdk_s3::config::Builder::new()
             .behavior_version(BehaviorVersion::latest())
             .region(Region::new(config.region.clone()))
-            .http_client(http::for_sdk(&config)?)
+            .http_client(of_sdk)
             .credentials_provider(keys)
             .identity_cache(IdentityCache::no_cache())
             .force_path_style(config.path_style())

@@ -115,6 +115,7 @@ impl Store {
     }
 
     async fn keep_listening(&self, directory: &str, events: &mpsc::Sender<Created>) {
+        let _place = super::pool::STREAMS.acquire().await;
         let (mut backoff, mut has_worked) = (Backoff(FIRST_PAUSE), false);
         loop {
             let ended = match self.open_stream(directory).await {

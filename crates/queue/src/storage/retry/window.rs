@@ -2,11 +2,11 @@
 //! round of answers, like TCP's congestion window. Requests at the end of the log never wait for it.
 
 use parking_lot::Mutex;
-use rustix::process::{Resource, getrlimit};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
 use crate::storage::Store;
+use crate::storage::pool::share_of_open_files;
 
 /// At 30 ms a GET, this is more than the 5,500 GETs a second that S3 allows for a prefix.
 const MAX_IN_FLIGHT: usize = 256;
@@ -31,8 +31,7 @@ struct State {
 impl Default for Window {
     fn default() -> Self {
         // Each request needs a connection, and macOS allows a process only 256 open files by default.
-        let open_files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-        Self::of((open_files / 4).clamp(MIN_IN_FLIGHT as u64, MAX_IN_FLIGHT as u64) as usize)
+        Self::of(share_of_open_files(4).clamp(MIN_IN_FLIGHT, MAX_IN_FLIGHT))
     }
 }
 
