@@ -3,13 +3,15 @@
 //! The store has an outage while a request waits ([`Availability::ask`]) and no answer comes, or only temporary errors (5xx
 //! other than 501 and 505, 429, 408 or a code that says so). A single long transfer counts as an outage too, if no other
 //! request is answered meanwhile. Code that waits for something that *others* do, such as a consumer waiting for messages,
-//! must not count that time ([`AvailableTime`]).
+//! must not count that time ([`AvailableTime`]). The time in which this process was frozen is no part of an outage.
 
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep_until};
 
+use super::freezes::{Freezes, LOOK_INTERVAL};
 use s3mq_clock::monotonic_ns;
 
 const MIN_OUTAGE_NS: u64 = 1_000_000_000;
@@ -34,6 +36,8 @@ struct State {
     failure: Option<Failure>,
     kept: Vec<Outage>,
     kept_ns: u64,
+    /// Those while a request waited.
+    freezes: Freezes,
 }
 
 /// How a retryable attempt failed.
@@ -83,14 +87,34 @@ impl StoreStalls {
 pub(super) struct Asking<'a>(&'a Availability);
 
 impl Availability {
-    /// Marks a request that waits for an answer from now on.
+    /// Calls `use_it` with the time, and the state without the freezes up to then.
+    fn with_state<T>(&self, use_it: impl FnOnce(&mut State, u64) -> T) -> T {
+        let (mut state, now_ns) = (self.state.lock(), monotonic_ns());
+        if state.asking == 0 {
+            state.freezes.resume(now_ns);
+        }
+        state.unanswered_since_ns += state.freezes.look(now_ns);
+        use_it(&mut state, now_ns)
+    }
+
+    /// Marks a request that waits for an answer from now on. Meanwhile its caller must [`sleep`](Self::sleep), or the wait
+    /// is taken for a freeze.
     pub(super) fn ask(&self) -> Asking<'_> {
-        self.state.lock().ask(monotonic_ns());
+        self.with_state(State::ask);
         Asking(self)
     }
 
+    /// Sleeps, and shows meanwhile that this process runs.
+    pub(super) async fn sleep(&self, time: Duration) {
+        let end = Instant::now() + time;
+        while Instant::now() < end {
+            sleep_until(end.min(Instant::now() + LOOK_INTERVAL)).await;
+            self.with_state(|_, _| ());
+        }
+    }
+
     pub(super) fn answered(&self) {
-        let ended = self.state.lock().answered(monotonic_ns());
+        let ended = self.with_state(State::answered);
         if let Some(outage) = ended {
             tracing::warn!("the store answers again, after {:.1} s", outage.length().as_secs_f64());
         }
@@ -115,7 +139,7 @@ impl Availability {
 
     /// How long the current outage has lasted; zero if no request is waiting.
     pub(super) fn outage(&self) -> Duration {
-        self.state.lock().outage(monotonic_ns())
+        self.with_state(|state, now_ns| state.outage(now_ns))
     }
 
     /// Whether the current outage still has to be warned of: true once for each outage.
@@ -125,12 +149,12 @@ impl Availability {
 
     /// The total length of all outages of more than a second so far, plus the current one, however short it is.
     pub fn unanswered(&self) -> Duration {
-        self.state.lock().unanswered(monotonic_ns())
+        self.with_state(|state, now_ns| state.unanswered(now_ns))
     }
 
     /// The outages of more than `threshold`, including the current one.
     pub fn stalls(&self, threshold: Duration) -> StoreStalls {
-        self.state.lock().stalls(threshold, monotonic_ns())
+        self.with_state(|state, now_ns| state.stalls(threshold, now_ns))
     }
 
     /// Returns how many outages have ended, and which of them after the first `seen` were longer than `threshold`.
@@ -143,7 +167,7 @@ impl Availability {
 
 impl Drop for Asking<'_> {
     fn drop(&mut self) {
-        self.0.state.lock().leave(monotonic_ns());
+        self.0.with_state(State::leave);
     }
 }
 
@@ -195,6 +219,11 @@ impl State {
         Duration::from_nanos(self.kept_ns) + self.outage(now_ns)
     }
 
+    /// The time without freezes, and the outages up to then.
+    fn readings(&mut self, now_ns: u64) -> (u64, Duration) {
+        (now_ns.saturating_sub(self.freezes.total_ns()), self.unanswered(now_ns))
+    }
+
     fn stalls(&self, threshold: Duration, now_ns: u64) -> StoreStalls {
         let lengths = self.kept.iter().map(|outage| outage.length()).chain([self.outage(now_ns)]);
         let stalls = lengths.filter(|&length| length > threshold).map(|length| length.as_secs_f64());
@@ -207,7 +236,7 @@ impl State {
 }
 
 /// A stopwatch that stands still while the store doesn't answer. It leaves out outages up to a maximum in total, so that
-/// every wait comes to an end.
+/// every wait comes to an end. It also leaves out the freezes of this process during requests.
 #[derive(Clone, Copy, Debug)]
 pub struct AvailableTime<'a> {
     availability: &'a Availability,
@@ -218,15 +247,15 @@ pub struct AvailableTime<'a> {
 
 impl<'a> AvailableTime<'a> {
     pub(super) fn begin(availability: &'a Availability, max_left_out: Duration) -> Self {
-        let unanswered_before = availability.unanswered();
-        Self { availability, max_left_out, began_ns: monotonic_ns(), unanswered_before }
+        let (began_ns, unanswered_before) = availability.with_state(State::readings);
+        Self { availability, max_left_out, began_ns, unanswered_before }
     }
 
     /// The time since the start, without outages.
     pub fn elapsed(&self) -> Duration {
-        let passed = Duration::from_nanos(monotonic_ns() - self.began_ns);
-        let unanswered = self.availability.unanswered().saturating_sub(self.unanswered_before);
-        passed.saturating_sub(unanswered.min(self.max_left_out))
+        let (now_ns, unanswered) = self.availability.with_state(State::readings);
+        let passed = Duration::from_nanos(now_ns.saturating_sub(self.began_ns));
+        passed.saturating_sub(unanswered.saturating_sub(self.unanswered_before).min(self.max_left_out))
     }
 
     /// Waits until [`AvailableTime::elapsed`] has reached `limit`.
@@ -237,7 +266,7 @@ impl<'a> AvailableTime<'a> {
                 return;
             }
             // During an outage the time that is left doesn't shrink, and it may be tiny: avoid a busy loop.
-            tokio::time::sleep(left.max(MIN_PAUSE)).await;
+            self.availability.sleep(left.max(MIN_PAUSE)).await;
         }
     }
 }

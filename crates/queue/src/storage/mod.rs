@@ -12,6 +12,7 @@ mod credentials;
 mod error;
 mod error_text;
 mod express;
+mod freezes;
 mod hedge;
 mod http;
 mod lake_path;
@@ -52,6 +53,7 @@ pub use availability::{Availability, AvailableTime, Outage, StoreStalls};
 pub(crate) use config::Settings;
 pub use config::{Addressing, Backend, Config, ConfigError, Credentials, Overrides, Trust};
 pub(crate) use error::{CHECK, Cause, StoreError};
+pub(crate) use freezes::{Freezes, LOOK_INTERVAL};
 pub(crate) use hedge::Hedge;
 #[cfg(test)]
 pub(crate) use http::SIMULATED;

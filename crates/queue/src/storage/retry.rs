@@ -288,7 +288,7 @@ pub(super) async fn stall(
 ) -> Duration {
     let mut next = WARN_AFTER.min(timeout);
     loop {
-        tokio::time::sleep(next).await;
+        availability.sleep(next).await;
         let outage = availability.outage();
         if outage >= timeout {
             return outage;
