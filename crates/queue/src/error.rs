@@ -189,8 +189,11 @@ impl CoreError {
                 ErrorKind::Credentials
             }
             Self::Storage(error) if error.cause == Cause::Failing => ErrorKind::Unavailable,
-            Self::LeaseStore { error, .. } if error.cause.timeout().is_some() => ErrorKind::Unavailable,
-            Self::Stalled { .. } => ErrorKind::Unavailable,
+            Self::Stalled { .. } | Self::Request { .. } | Self::LeaseStore { .. }
+                if self.cause().timeout().is_some() =>
+            {
+                ErrorKind::Unavailable
+            }
             Self::Unsupported { .. }
             | Self::Obstructed { .. }
             | Self::ForeignTable(_)
@@ -213,7 +216,7 @@ impl CoreError {
     /// The setting that helps, if one is known to.
     pub(crate) fn remedy(&self) -> Option<Remedy> {
         match self {
-            Self::Stalled { .. } | Self::LeaseStore { .. } => self.cause().timeout(),
+            Self::Stalled { .. } | Self::Request { .. } | Self::LeaseStore { .. } => self.cause().timeout(),
             Self::Obstructed { obstacle, .. } => Some(obstacle.remedy()),
             Self::ForeignTable(_) | Self::Foreign { .. } => Some(Remedy::AppendToExisting),
             Self::CleanedAway { .. } => Some(Remedy::LongerRetention),
@@ -242,6 +245,11 @@ impl CoreError {
                 | Self::NoConditions(_)
                 | Self::LeaseStore { .. }
         )
+    }
+
+    /// Whether a commit was given up for another reason than a request that failed.
+    pub(crate) fn is_of_a_commit(&self) -> bool {
+        matches!(self, Self::Commit { .. } | Self::Table { action: "commit to", .. })
     }
 
     /// Whether opening failed because of what is in the log, and not because of the store.

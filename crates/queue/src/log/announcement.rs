@@ -37,7 +37,7 @@ pub(crate) fn table_of_announced(key: &str) -> Option<&str> {
 /// A version that existed before a data file was stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct After {
-    /// The first 32 bits of the table's id.
+    /// The first 32 bits of the table's id, or their [`After::fenceable`] form.
     pub table: u32,
     pub version: u64,
 }
@@ -45,6 +45,12 @@ pub(crate) struct After {
 impl After {
     pub(crate) fn new(table_id: &str, version: u64) -> Self {
         Self { table: Uuid::try_parse(table_id).map_or(0, |id| id.as_fields().0), version }
+    }
+
+    /// How a producer names its table if its files must not be committed after its end of stream. Releases that don't know
+    /// that rule take them for files of another table.
+    pub(crate) fn fenceable(table: u32) -> u32 {
+        !table
     }
 }
 

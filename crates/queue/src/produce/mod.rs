@@ -2,6 +2,7 @@
 
 pub(crate) mod cadence;
 pub(crate) mod checkpointer;
+pub(crate) mod fence;
 mod group_commit;
 pub(crate) mod notice;
 pub(crate) mod preload;

@@ -14,6 +14,7 @@ use futures::future::{BoxFuture, OptionFuture};
 use futures::stream::FuturesOrdered;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::checkpointer::{CheckpointHook, Checkpointer};
@@ -48,6 +49,8 @@ pub(crate) struct ProducerOptions {
     pub group_commit: Option<Duration>,
     pub append_to_existing: bool,
     pub notices: Option<mpsc::UnboundedSender<Notice>>,
+    /// Whether a [`Fence`](super::fence::Fence) and another epoch may follow a failure.
+    pub may_be_fenced: bool,
 }
 
 impl Default for ProducerOptions {
@@ -63,6 +66,7 @@ impl Default for ProducerOptions {
             group_commit: None,
             append_to_existing: false,
             notices: None,
+            may_be_fenced: false,
         }
     }
 }
@@ -88,6 +92,34 @@ pub struct Appended {
     pub last_version: Option<u64>,
 }
 
+/// The latest version of a table, according to a request that was sent at `asked`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Tip {
+    pub version: u64,
+    pub asked: Instant,
+}
+
+impl From<&Opened> for Tip {
+    fn from(opened: &Opened) -> Self {
+        Self { version: opened.version, asked: opened.asked }
+    }
+}
+
+/// With this version, an epoch has committed so many messages.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Progress {
+    pub messages: u64,
+    pub version: u64,
+}
+
+impl Progress {
+    /// `None` if the entry adds no file of this epoch.
+    pub(super) fn in_entry(by: ProducerEpoch, version: u64, entry: &Entry) -> Option<Self> {
+        let files = entry.adds.iter().filter_map(|add| add.origin).filter(|file| file.by == by);
+        files.map(|file| Self { messages: file.first_seq.saturating_add(file.rows), version }).max()
+    }
+}
+
 /// Appends messages to a queue, as one epoch.
 #[derive(Debug)]
 pub(crate) struct Producer {
@@ -109,17 +141,24 @@ impl Producer {
     pub(crate) async fn open(lake: &Lake, options: ProducerOptions) -> Result<Self, CoreError> {
         let lake = &lake.bound();
         let opened = open_for_writing(lake, &options.columns, options.append_to_existing).await?;
-        Ok(Self::start(lake, options, opened))
+        Ok(Self { cold_open: opened.took, ..Self::start(lake, options, Tip::from(&opened), drop) })
     }
 
-    /// Appends to a table that was opened through `lake`, and has the columns of `options`.
-    pub(crate) fn start(lake: &Lake, options: ProducerOptions, opened: Opened) -> Self {
+    /// Appends to a table that was opened through `lake`, and has the columns of `options`. `on_commit` is called for
+    /// each version with messages of this epoch, in their order, and may be called for one again.
+    pub(crate) fn start(
+        lake: &Lake,
+        options: ProducerOptions,
+        tip: Tip,
+        on_commit: impl Fn(Progress) + Send + Sync + 'static,
+    ) -> Self {
         let by = ProducerEpoch { producer: options.producer_id, epoch: random::id() };
         let (batches, incoming) = mpsc::channel(1);
         let (anchor, columns) = (options.anchor.clone(), options.columns.clone());
         let group = options.group_commit.map(|interval| {
-            let opened = After::new(&opened.metadata.id, opened.version);
-            GroupCommit::new(lake.clone(), anchor.clone(), by, interval, opened)
+            let opened = After::new(lake.table_id().unwrap_or_default(), tip.version);
+            let group = GroupCommit::new(lake.clone(), anchor.clone(), by, interval, opened);
+            if options.may_be_fenced { group.for_leaders_that_heed_fences() } else { group }
         });
         let (sender, committing) = watch::channel(0);
         let recent = RecentEntries::new(options.checkpoint_interval);
@@ -128,6 +167,7 @@ impl Producer {
             by,
             committing: sender,
             committed: watch::Sender::new(0),
+            on_commit: Box::new(on_commit),
             has_collided: Arc::default(),
             announced_after: group.as_ref().map(GroupCommit::known_tip),
             appended: Appended::default(),
@@ -135,7 +175,7 @@ impl Producer {
             checkpoints: Checkpointer::new(lake.clone(), &options, recent.clone()),
             options,
         };
-        let committer = Committer::after(lake.clone(), opened.version, opened.asked).noting(recent);
+        let committer = Committer::after(lake.clone(), tip.version, tip.asked).noting(recent);
         let (committed, has_collided) = (pipeline.committed.subscribe(), pipeline.has_collided.clone());
         let pipeline = tokio::spawn(pipeline.run(Commits { committer, group }, incoming));
         Self {
@@ -143,7 +183,7 @@ impl Producer {
             columns,
             anchor,
             next_seq: 0,
-            cold_open: opened.took,
+            cold_open: Duration::ZERO,
             batches,
             committing,
             committed,
@@ -218,6 +258,7 @@ struct Pipeline {
     /// The values of [`Producer::committing`] and [`Producer::committed`].
     committing: watch::Sender<u64>,
     committed: watch::Sender<u64>,
+    on_commit: Box<dyn Fn(Progress) + Send + Sync>,
     has_collided: Arc<AtomicBool>,
     /// The version that data files are announced after; `None` without group commit.
     announced_after: Option<KnownTip>,
@@ -302,8 +343,9 @@ impl Pipeline {
             let has_room = uploads.len() + stored.len() + committing.len() < max_inflight;
             tokio::select! {
                 biased;
-                Some((commits, committed)) = OptionFuture::from(commit.as_mut()), if commit.is_some() => {
+                Some((mut commits, committed)) = OptionFuture::from(commit.as_mut()), if commit.is_some() => {
                     commit = None;
+                    commits.group.iter_mut().flat_map(GroupCommit::take_progress).for_each(&self.on_commit);
                     idle = Some(commits);
                     if let Some(landed) = committed? {
                         self.count(landed, &committing);
@@ -396,7 +438,6 @@ impl Pipeline {
         let appended = &mut self.appended;
         appended.messages += files.iter().map(|file| file.origin.rows).sum::<u64>();
         appended.files += files.len() as u64;
-        self.committed.send_replace(appended.files);
         appended.data_bytes += files.iter().map(|file| file.data_bytes).sum::<u64>();
         appended.file_bytes += files.iter().map(|file| file.size).sum::<u64>();
         let (version, commit_id, took_us) = match by {
@@ -413,6 +454,8 @@ impl Pipeline {
             }
         };
         appended.last_version = Some(version);
+        (self.on_commit)(Progress { messages: appended.messages, version });
+        self.committed.send_replace(appended.files);
         self.first.get_or_insert_with(|| {
             let path = files.first().map(|file| file.path.clone());
             let stored_ns =

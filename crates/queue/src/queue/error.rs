@@ -72,6 +72,12 @@ impl Error {
         Self::new(ErrorKind::Invalid, message)
     }
 
+    /// Says that so many messages have failed, the last of them with this error.
+    pub(super) fn for_messages(self, count: u64) -> Self {
+        let messages = if count == 1 { "message has" } else { "messages have" };
+        Self { message: format!("{count} {messages} failed: {}", self.message), ..self }
+    }
+
     pub(super) fn no_keys(lake: &Lake) -> Self {
         lake.obstructed(Obstacle::MissingColumn(OptionalColumn::Key)).into()
     }

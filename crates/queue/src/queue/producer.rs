@@ -1,24 +1,27 @@
 //! The producer of single messages. Callers add to the open batch; a task closes it by the [`Cadence`] and appends it.
 //! While the task waits for the store, the next batch fills, and then callers wait.
 
-use std::collections::VecDeque;
-use std::pin::{Pin, pin};
+mod batches;
+mod task;
+
+use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use s3mq_clock::{Anchor, Timer, monotonic_ns};
+use s3mq_clock::{Anchor, monotonic_ns};
 use tokio::runtime::{Handle, RuntimeFlavor};
-use tokio::sync::{Notify, OwnedMutexGuard, watch};
+use tokio::sync::{Notify, OwnedMutexGuard, SetOnce};
 use tokio::task::{JoinSet, coop, yield_now};
 
+use self::batches::{Batches, Outcome};
+pub(super) use self::task::Epochs;
 use super::{Error, ErrorKind};
 use crate::data::batch::Batch;
-use crate::error::CoreError;
 use crate::log::lake::Lake;
 use crate::produce::cadence::Cadence;
-use crate::produce::producer::Producer;
+use crate::storage::Freezes;
 
 /// Keys don't count towards the size of a batch, as in a bench. This bounds their memory.
 const MAX_KEY_BYTES: usize = 32 << 20;
@@ -32,19 +35,31 @@ const YIELD_INTERVAL_NS: u64 = 1_000_000;
 /// Sends messages, and commits them in the order in which they were taken. Tasks may share it.
 ///
 /// Call [`close`](QueueProducer::close) at the end. A producer that is dropped commits the rest in the background: errors go
-/// unnoticed, and the end of the runtime cuts it off. After a failure of the store, every call returns that error.
+/// unnoticed, and the end of the runtime cuts it off. After a failure of the store, every call returns that error,
+/// unless it [continues after an outage](super::ProducerBuilder::continue_after_outage).
 #[derive(Debug)]
 pub struct QueueProducer(Arc<Shared>);
 
 /// The promise that a message is committed. Await it to learn that, or drop it: [`QueueProducer::flush`] and
 /// [`QueueProducer::close`] report every failure too.
 ///
-/// After an error, the message may still have been committed, if the store's answer was lost.
+/// After an error, the message may still have been committed, if the store's answer was lost: once, and not after a later
+/// message of this producer. The confirmation stays failed.
 #[derive(Clone, Debug)]
 pub struct Confirmation {
-    shared: Arc<Shared>,
-    /// How many batches must be committed.
-    batches: u64,
+    outcome: Outcome,
+    /// Those of earlier batches that it also stands for.
+    earlier: Vec<Outcome>,
+}
+
+/// What has become of the messages that a producer has taken.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct MessageCounts {
+    /// The sum of the others.
+    pub sent: u64,
+    pub committed: u64,
+    pub pending: u64,
+    pub failed: u64,
 }
 
 #[derive(Debug)]
@@ -54,7 +69,10 @@ pub(super) struct Rules {
     pub max_batch_bytes: usize,
     pub has_keys: bool,
     pub anchor: Anchor,
+    /// Bound to the table.
     pub lake: Lake,
+    /// For how long a batch waits for a store that is away; `None` if an outage ends the producer.
+    pub message_timeout: Option<Duration>,
 }
 
 #[derive(Debug)]
@@ -69,10 +87,8 @@ struct Shared {
     has_room: Notify,
     /// When a sender has to yield next; `None` if the runtime has other threads.
     yield_at_ns: Option<AtomicU64>,
-    /// How many batches are committed.
-    committed: watch::Receiver<u64>,
     /// How the task ended.
-    outcome: watch::Receiver<Option<Result<(), Error>>>,
+    outcome: SetOnce<Result<(), Error>>,
 }
 
 #[derive(Debug)]
@@ -80,6 +96,10 @@ struct State {
     batch: Batch,
     /// The size of its keys.
     key_bytes: usize,
+    /// What its confirmations wait for.
+    outcome: Outcome,
+    /// When it got its first message, in running time.
+    opened_at: Duration,
     /// The turn of a caller that has found no room. While it lives, nobody passes it.
     waiting: Weak<OwnedMutexGuard<()>>,
     cadence: Cadence,
@@ -87,11 +107,13 @@ struct State {
     is_urgent: bool,
     /// Whether no more messages are taken.
     is_closed: bool,
-    /// How many batches were closed.
-    closed_batches: u64,
-    /// The lengths of the last of them, which aren't known to be committed.
-    uncommitted: VecDeque<u64>,
-    committed_messages: u64,
+    closed: Batches,
+    /// How many failed messages a flush has reported.
+    reported: u64,
+    /// How many messages were pending when the producer failed.
+    abandoned: u64,
+    /// Only a producer with a `message_timeout` looks often enough to tell them.
+    freezes: Freezes,
 }
 
 /// The task's hold on the producer. However the task ends, by a panic or with its runtime too, no more messages are taken.
@@ -99,8 +121,12 @@ struct Running(Arc<Shared>);
 
 impl Drop for Running {
     fn drop(&mut self) {
-        self.0.close();
-        self.0.has_room.notify_waiters();
+        if !self.0.outcome.initialized() {
+            self.0.end(Err(Error::new(
+                ErrorKind::Closed,
+                "the producer has panicked, or its runtime has ended",
+            )));
+        }
     }
 }
 
@@ -109,7 +135,7 @@ impl QueueProducer {
     pub const MAX_SEND_BYTES: usize = Batch::MAX_BYTES / 2;
 
     /// `background` ends with the producer.
-    pub(super) fn start(producer: Producer, rules: Rules, background: JoinSet<()>) -> Self {
+    pub(super) fn start(epochs: Epochs, rules: Rules, background: JoinSet<()>) -> Self {
         let (now_ns, interval_ns) = (monotonic_ns(), rules.interval.as_nanos() as u64);
         let passed_ns = match rules.is_in_group {
             true => Cadence::into_shared_interval_ns(&rules.anchor, now_ns, interval_ns),
@@ -118,25 +144,26 @@ impl QueueProducer {
         let state = Mutex::new(State {
             batch: Batch::default(),
             key_bytes: 0,
+            outcome: Outcome::default(),
+            opened_at: Duration::ZERO,
             waiting: Weak::new(),
             cadence: Cadence::new(now_ns.saturating_sub(passed_ns), interval_ns),
             is_urgent: false,
             is_closed: false,
-            closed_batches: 0,
-            uncommitted: VecDeque::new(),
-            committed_messages: 0,
+            closed: Batches::new(epochs.tip.version),
+            reported: 0,
+            abandoned: 0,
+            freezes: Freezes::default(),
         });
-        let ((ended, outcome), committed) = (watch::channel(None), producer.committed());
-        let (changed, has_room) = (Notify::new(), Notify::new());
+        let (changed, has_room, outcome) = (Notify::new(), Notify::new(), SetOnce::new());
         let has_one_thread = Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread;
         let (line, yield_at_ns) = (Arc::default(), has_one_thread.then(AtomicU64::default));
-        let shared =
-            Arc::new(Shared { rules, state, changed, line, has_room, yield_at_ns, committed, outcome });
+        let shared = Arc::new(Shared { rules, state, changed, line, has_room, yield_at_ns, outcome });
         let running = Running(shared.clone());
         tokio::spawn(async move {
-            let outcome = running.0.append_all(producer).await;
-            drop((background, running));
-            ended.send_replace(Some(outcome.map_err(Error::from)));
+            let outcome = running.0.run(epochs).await;
+            drop(background);
+            running.0.end(outcome);
         });
         Self(shared)
     }
@@ -187,6 +214,7 @@ impl QueueProducer {
                 }
                 if state.batch.is_empty() {
                     state.cadence.start_interval(monotonic_ns());
+                    state.opened_at = state.running_time();
                     shared.changed.notify_one();
                 }
                 let fits = state.batch.bytes() + bytes <= shared.rules.max_batch_bytes
@@ -195,7 +223,7 @@ impl QueueProducer {
                 if fits || state.batch.is_empty() {
                     messages.into_iter().for_each(|(key, data)| state.batch.push_keyed(key, data));
                     state.key_bytes += key_bytes;
-                    return Ok(Confirmation { shared: shared.clone(), batches: state.batches() });
+                    return Ok(Confirmation { outcome: state.last_outcome(), earlier: Vec::new() });
                 }
                 state.is_urgent = true;
                 state.waiting = turn.as_ref().map(Arc::downgrade).unwrap_or_default();
@@ -226,40 +254,51 @@ impl QueueProducer {
     }
 
     /// Commits what was sent without waiting for the end of the interval, and returns once it is committed.
+    ///
+    /// A producer that [continues after an outage](super::ProducerBuilder::continue_after_outage) reports here the messages
+    /// that have failed since a flush last did so. Tasks that share it learn of their own from their confirmations.
     pub async fn flush(&self) -> Result<(), Error> {
-        let batches = {
+        let (last, sent, reported) = {
             let mut state = self.0.state.lock();
             state.is_urgent = !state.batch.is_empty();
-            state.batches()
+            (state.last_outcome(), state.counts().sent, state.reported)
         };
         self.0.changed.notify_one();
-        self.0.until_committed(batches).await
+        last.wait().await;
+        let mut state = self.0.state.lock();
+        if state.closed.committed_first >= sent {
+            return Ok(());
+        }
+        if let Some(ended) = self.0.outcome.get().filter(|_| state.abandoned > 0) {
+            return ended.clone();
+        }
+        state.reported = state.closed.failed;
+        state.failures_after(reported)
     }
 
     /// Commits what was sent and the end of the stream, and checks that the log still has them. Takes no more messages.
+    /// Fails if any message has failed, also one that a flush has reported.
     pub async fn close(&self) -> Result<(), Error> {
         self.0.close();
-        self.0.outcome().await
+        self.0.outcome.wait().await.clone()
     }
 
     /// Waits until the producer has failed or is closed, and returns the error that [`send`](Self::send) then returns.
     pub async fn failed(&self) -> Error {
-        self.0
-            .outcome()
-            .await
-            .err()
-            .unwrap_or_else(|| Error::new(ErrorKind::Closed, "the producer is closed"))
+        let outcome = self.0.outcome.wait().await.clone();
+        outcome.err().unwrap_or_else(|| Error::new(ErrorKind::Closed, "the producer is closed"))
     }
 
-    /// How many of the first messages are known to be committed.
+    /// How many of the first messages are known to be committed. It stops at the first that has failed.
     pub fn committed_messages(&self) -> u64 {
-        self.0.counted().committed_messages
+        self.0.state.lock().closed.committed_first
     }
 
-    /// How many messages were taken and aren't known to be committed.
+    /// How many messages were taken and aren't known to be committed, without those that it has given up to continue after
+    /// an outage.
     pub fn pending_messages(&self) -> u64 {
-        let state = self.0.counted();
-        state.uncommitted.iter().sum::<u64>() + state.batch.len() as u64
+        let state = self.0.state.lock();
+        state.counts().pending + state.abandoned
     }
 }
 
@@ -278,8 +317,32 @@ impl Drop for QueueProducer {
 impl Confirmation {
     /// Whether the message is known to be committed by now.
     pub fn is_committed(&self) -> bool {
-        *self.shared.committed.borrow() >= self.batches
+        is_committed(&self.outcome) && self.earlier.iter().all(is_committed)
     }
+
+    /// Waits like the confirmation itself, and returns the version of the table that has added the message. That is the
+    /// `version` of its [`Position`](crate::Position).
+    pub async fn version(&self) -> Result<u64, Error> {
+        let version = self.outcome.wait().await;
+        for outcome in &self.earlier {
+            outcome.wait().await.clone()?;
+        }
+        version.clone()
+    }
+
+    /// The confirmation of these messages and `later` ones: it fails if any of them fails, and has the version of the last.
+    /// If a producer continues after an outage, the commit of a message says nothing about earlier ones.
+    #[must_use]
+    pub fn and(self, later: Self) -> Self {
+        let mut earlier = self.earlier;
+        earlier.extend([self.outcome].into_iter().chain(later.earlier));
+        earlier.retain(|outcome| !is_committed(outcome) && !Arc::ptr_eq(outcome, &later.outcome));
+        Self { outcome: later.outcome, earlier }
+    }
+}
+
+fn is_committed(outcome: &Outcome) -> bool {
+    matches!(outcome.get(), Some(Ok(_)))
 }
 
 impl IntoFuture for Confirmation {
@@ -287,66 +350,58 @@ impl IntoFuture for Confirmation {
     type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send>>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(async move { self.shared.until_committed(self.batches).await })
+        Box::pin(async move { self.version().await.map(drop) })
     }
 }
 
 impl State {
-    /// How many batches there are, with the open one if it has messages.
-    fn batches(&self) -> u64 {
-        self.closed_batches + u64::from(!self.batch.is_empty())
+    /// That of the last message that is pending, or else a success.
+    fn last_outcome(&self) -> Outcome {
+        if self.batch.is_empty() { self.closed.last_outcome() } else { self.outcome.clone() }
     }
 
-    /// Closes and returns the batch if it is due. `far_enough` counts earlier batches.
-    fn take_due(&mut self, far_enough: u64, max_bytes: usize) -> Option<Batch> {
-        let (now_ns, is_held_up) = (monotonic_ns(), far_enough < self.closed_batches);
-        let is_due = !self.batch.is_empty()
+    /// Whether the batch is to be closed. `is_held_up` says that an earlier one isn't far enough.
+    fn is_due(&mut self, is_held_up: bool) -> bool {
+        let now_ns = monotonic_ns();
+        !self.batch.is_empty()
             && (self.is_urgent
                 || self.is_closed
-                || now_ns >= self.cadence.boundary_ns() && self.cadence.closes(now_ns, false, is_held_up));
-        if !is_due {
-            return None;
-        }
+                || now_ns >= self.cadence.boundary_ns() && self.cadence.closes(now_ns, false, is_held_up))
+    }
+
+    fn close_batch(&mut self, max_bytes: usize) {
         (self.key_bytes, self.is_urgent) = (0, false);
-        self.closed_batches += 1;
-        self.uncommitted.push_back(self.batch.len() as u64);
         let successor = Batch::with_capacity(self.batch.len(), (self.batch.bytes() / 8 * 9).min(max_bytes));
-        Some(std::mem::replace(&mut self.batch, successor))
+        let (batch, now) = (std::mem::replace(&mut self.batch, successor), self.running_time());
+        self.closed.push(batch, std::mem::take(&mut self.outcome), now);
+    }
+
+    /// The time on a clock that stands still while the process is frozen.
+    fn running_time(&mut self) -> Duration {
+        self.freezes.running_time(monotonic_ns())
+    }
+
+    /// Whether there is no message to commit, and none will come.
+    fn is_done(&self) -> bool {
+        self.is_closed && self.counts().pending == 0
+    }
+
+    fn counts(&self) -> MessageCounts {
+        let Batches { committed, failed, .. } = self.closed;
+        let pending = self.closed.pending() + self.batch.len() as u64;
+        MessageCounts { sent: committed + pending + failed, committed, pending, failed }
+    }
+
+    /// Fails if more than so many messages have failed.
+    fn failures_after(&self, reported: u64) -> Result<(), Error> {
+        match self.closed.failed.saturating_sub(reported) {
+            0 => Ok(()),
+            failed => self.closed.last_error.clone().map_or(Ok(()), |error| Err(error.for_messages(failed))),
+        }
     }
 }
 
 impl Shared {
-    /// Appends batches until the producer is closed or fails.
-    async fn append_all(&self, mut producer: Producer) -> Result<(), CoreError> {
-        let far_enough = Cadence::progress(&producer, self.rules.interval, self.rules.is_in_group);
-        let (mut timer, mut committed) = (Timer::new(), self.committed.clone());
-        let mut has_failed = pin!(async move { while committed.changed().await.is_ok() {} });
-        loop {
-            let (due, boundary_ns, is_closed) = {
-                let mut state = self.counted();
-                let due = state.take_due(*far_enough.borrow(), self.rules.max_batch_bytes);
-                if due.is_some() && !self.rules.is_in_group && producer.has_collided() {
-                    state.cadence.postpone(monotonic_ns());
-                }
-                (due, (!state.batch.is_empty()).then(|| state.cadence.boundary_ns()), state.is_closed)
-            };
-            match due {
-                Some(batch) => {
-                    self.has_room.notify_waiters();
-                    producer.append(batch).await?;
-                }
-                None if is_closed => break,
-                None => tokio::select! {
-                    biased;
-                    () = &mut has_failed => break,
-                    () = self.changed.notified() => {}
-                    () = timer.until_ns(boundary_ns.unwrap_or_default()), if boundary_ns.is_some() => {}
-                },
-            }
-        }
-        producer.finish().await.map(drop)
-    }
-
     /// Lets the producer's tasks run beside a sender that never waits.
     async fn cooperate(&self) {
         coop::consume_budget().await;
@@ -359,18 +414,6 @@ impl Shared {
         }
     }
 
-    /// The state, with the messages of all committed batches counted.
-    fn counted(&self) -> parking_lot::MutexGuard<'_, State> {
-        let committed = *self.committed.borrow();
-        let mut state = self.state.lock();
-        while state.closed_batches - (state.uncommitted.len() as u64) < committed
-            && let Some(messages) = state.uncommitted.pop_front()
-        {
-            state.committed_messages += messages;
-        }
-        state
-    }
-
     /// Takes no more messages. Returns whether that was so before.
     fn close(&self) -> bool {
         let was_closed = std::mem::replace(&mut self.state.lock().is_closed, true);
@@ -378,16 +421,19 @@ impl Shared {
         was_closed
     }
 
-    async fn until_committed(&self, batches: u64) -> Result<(), Error> {
-        let is_committed = self.committed.clone().wait_for(|committed| *committed >= batches).await.is_ok();
-        if is_committed { Ok(()) } else { self.outcome().await }
-    }
-
-    async fn outcome(&self) -> Result<(), Error> {
-        let outcome =
-            self.outcome.clone().wait_for(Option::is_some).await.ok().and_then(|ended| ended.clone());
-        outcome.unwrap_or_else(|| {
-            Err(Error::new(ErrorKind::Closed, "the producer has panicked, or its runtime has ended"))
-        })
+    /// Takes no more messages, and fails those that are left.
+    fn end(&self, outcome: Result<(), Error>) {
+        let mut state = self.state.lock();
+        state.is_closed = true;
+        // Before the confirmations, so that whoever sees one fail finds the producer ended.
+        let _ = self.outcome.set(outcome.clone());
+        if let Err(error) = &outcome {
+            if !state.batch.is_empty() {
+                state.close_batch(0);
+            }
+            state.abandoned = state.closed.pending();
+            state.closed.fail_until(Duration::MAX, error);
+        }
+        self.has_room.notify_waiters();
     }
 }

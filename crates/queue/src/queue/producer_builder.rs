@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 
-use super::producer::{QueueProducer, Rules};
+use super::producer::{Epochs, QueueProducer, Rules};
 use super::{Error, ErrorKind, Queue, check_duration};
 use crate::data::columns::OptionalColumn;
 use crate::data::parquet_file::{DataCompression, DataEncoding};
 use crate::error::CoreError;
 use crate::log::lake::Lake;
 use crate::produce::cadence::Cadence;
-use crate::produce::producer::{Producer, ProducerOptions};
+use crate::produce::producer::{ProducerOptions, Tip};
 use crate::retention::{RetentionOptions, maintain};
 use crate::storage::Needs;
 use crate::table::access::is_append_only;
@@ -56,6 +56,20 @@ impl ProducerBuilder {
     /// all. They need the same commit interval. A message may then be committed after its producer has failed, once.
     pub fn group_commit(self, group_commit: bool) -> Self {
         Self { group_commit, ..self }
+    }
+
+    /// Has the producer outlive an outage of the store. By default, one that lasts for the
+    /// [stall timeout](super::QueueBuilder::stall_timeout) ends it, and nothing is committed after a message that has failed.
+    ///
+    /// With `true`, a message fails once it has waited for the stall timeout after its commit interval. Later ones are
+    /// committed when the store is back, in a new epoch, and consumers report no loss. [`QueueProducer::flush`] and
+    /// [`QueueProducer::close`] report the failures too. A message that has failed may still have been committed, but
+    /// never twice, and never after a later one. Other errors, such as refused credentials, still end the producer.
+    ///
+    /// It keeps a copy of each batch until its commit. In an outage it takes at least two full batches before senders wait.
+    pub fn continue_after_outage(mut self, continue_after_outage: bool) -> Self {
+        self.options.may_be_fenced = continue_after_outage;
+        self
     }
 
     /// Expires the table's messages that are older than this, at least 10 s. By default nothing expires. A round runs 5 s
@@ -133,7 +147,6 @@ impl ProducerBuilder {
             group_commit: self.group_commit.then_some(interval),
             ..self.options.clone()
         };
-        let producer = Producer::start(&lake, options, opened);
         let retention = self.retention.map(|retention| RetentionOptions {
             retention,
             deleted_file_retention: RetentionOptions::DELETED_FILE_RETENTION,
@@ -149,9 +162,10 @@ impl ProducerBuilder {
             max_batch_bytes: self.max_batch_bytes,
             has_keys,
             anchor: self.options.anchor,
+            message_timeout: options.may_be_fenced.then_some(lake.store().config().stall_timeout),
             lake,
         };
-        Ok(QueueProducer::start(producer, rules, background))
+        Ok(QueueProducer::start(Epochs { options, tip: Tip::from(&opened) }, rules, background))
     }
 
     fn check(&self) -> Result<(), Error> {

@@ -4,6 +4,7 @@ mod absence;
 mod closing;
 mod integrity;
 mod long_leases;
+mod outages;
 mod strays;
 
 use object_store::ObjectStoreExt;

@@ -17,6 +17,8 @@ pub(super) struct Ledger {
     pub table: Option<String>,
     /// Its messages, with their versions.
     pub committed: BTreeMap<u64, u64>,
+    /// The same in the order of the log.
+    pub order: Vec<u64>,
     pub acknowledged: BTreeSet<u64>,
     pub dead_letters: BTreeSet<u64>,
     /// Messages that are refused for ever.
@@ -123,6 +125,7 @@ impl Ledger {
                     format!("version {version} adds {key}, which is gone")
                 });
                 for number in messages(&key).filter(|_| is_new).unwrap_or_default() {
+                    self.order.push(number);
                     let before = self.committed.insert(number, version);
                     self.require(before.is_none(), || format!("message {number} is committed twice"));
                 }

@@ -10,6 +10,7 @@ mod determinism;
 mod ledger;
 mod store;
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -476,18 +477,22 @@ async fn at_random(world: &mut World) {
     }
 }
 
+fn seeds(default: Range<u64>) -> Range<u64> {
+    let Ok(seeds) = std::env::var("S3MQ_SIMULATION_SEEDS") else { return default };
+    let (first, end) = seeds.split_once("..").expect("S3MQ_SIMULATION_SEEDS is FIRST..END");
+    first.parse().unwrap()..end.parse().unwrap()
+}
+
 #[test]
 fn nothing_is_lost_while_tables_stores_and_processes_come_and_go() {
-    let seeds = std::env::var("S3MQ_SIMULATION_SEEDS").unwrap_or_else(|_| "0..20".to_owned());
-    let (first, end) = seeds.split_once("..").expect("S3MQ_SIMULATION_SEEDS is FIRST..END");
-    let (mut messages, mut failures) = (0, Vec::new());
-    for seed in first.parse::<u64>().unwrap()..end.parse().unwrap() {
+    let (seeds, mut messages, mut failures) = (seeds(0..20), 0, Vec::new());
+    for seed in seeds.clone() {
         match simulate(seed, at_random) {
             Ok(Bucket { ledger, .. }) => messages += ledger.acknowledged.union(&ledger.dead_letters).count(),
             Err(failure) => failures.push(failure),
         }
     }
-    println!("seeds {seeds}: {messages} messages, {} seeds failed", failures.len());
+    println!("seeds {seeds:?}: {messages} messages, {} seeds failed", failures.len());
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 

@@ -55,6 +55,8 @@ pub(super) struct Bucket {
     pub changed_entry: Option<fn(&str) -> String>,
     /// The requests so far. The kernel's reads are left out: it sends them ahead, and drops those that it doesn't need.
     pub requests: Vec<String>,
+    /// The PUTs of processes that were cut off. They may still be applied.
+    pub late_puts: Vec<(Parts, Bytes)>,
     connections: usize,
     last_not_found_ms: i64,
     now_ms: i64,
@@ -100,6 +102,8 @@ pub(super) enum Frozen {
 pub(super) struct Connection {
     number: usize,
     frozen: Mutex<Frozen>,
+    /// How many more requests get through; `None` for all. A gateway answers the others with 504.
+    requests_left: Mutex<Option<u32>>,
     changed: Notify,
     bucket: Arc<Mutex<Bucket>>,
     thread: ThreadId,
@@ -120,6 +124,7 @@ pub(super) async fn connect(bucket: &Arc<Mutex<Bucket>>, timeout: Duration) -> (
     let connection = Arc::new(Connection {
         number: bucket.lock().connections,
         frozen: Mutex::new(Frozen::No),
+        requests_left: Mutex::default(),
         changed: Notify::new(),
         bucket: bucket.clone(),
         thread: std::thread::current().id(),
@@ -153,6 +158,10 @@ impl HttpService for Service {
         let is_commit = is_put && request.uri.path().contains("/_delta_log/");
         connection.pass(is_put.then_some(Frozen::BeforeAPut)).await;
         connection.pass(is_commit.then_some(Frozen::BeforeACommit)).await;
+        if connection.is_cut_off() {
+            bucket.lock().late_puts.extend(is_put.then_some((request, body)));
+            return Ok(refusal(504, ""));
+        }
         if is_put && bucket.lock().is_racy && !bucket.lock().refuses(&request) {
             tokio::time::sleep(Duration::from_millis(20)).await;
             request.headers.clear();
@@ -192,6 +201,22 @@ impl Connection {
         self.changed.notify_waiters();
     }
 
+    pub(super) fn cut_off_after(&self, requests: u32) {
+        *self.requests_left.lock() = Some(requests);
+    }
+
+    pub(super) fn reconnect(&self) {
+        *self.requests_left.lock() = None;
+    }
+
+    /// Counts a request.
+    fn is_cut_off(&self) -> bool {
+        let mut left = self.requests_left.lock();
+        let is_cut_off = *left == Some(0);
+        *left = left.map(|left| left.saturating_sub(1));
+        is_cut_off
+    }
+
     async fn pass(&self, point: Option<Frozen>) {
         if Some(*self.frozen.lock()) == point {
             self.freeze(Frozen::Now);
@@ -216,6 +241,12 @@ fn key_of(request: &Parts) -> &str {
 }
 
 impl Bucket {
+    pub(super) fn apply_late_put(&mut self, index: usize) {
+        let (request, body) = self.late_puts.remove(index);
+        self.now_ms = s3mq_clock::wall_us() / 1_000 + self.ahead_ms;
+        self.serve(&request, body, false);
+    }
+
     /// Whether the condition of a PUT doesn't hold.
     fn refuses(&self, request: &Parts) -> bool {
         self.objects.get(key_of(request)).is_some_and(|old| {

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::peers::{Missing, Peers};
 use crate::data::stamps::ProducerStamps;
 use crate::error::CoreError;
-use crate::log::announcement::{Announcement, DIRECTORY, directories};
+use crate::log::announcement::{After, Announcement, DIRECTORY, directories};
 use crate::log::entry::{ProducerEpoch, StoredFile};
 use crate::log::lake::Lake;
 use crate::storage::Created;
@@ -176,7 +176,8 @@ impl Gatherer {
     fn note(&mut self, Created { key, size }: Created) {
         let Some(announced) = key.filename().and_then(Announcement::parse) else { return };
         let Announcement { after, origin, stamps_us: [sealed_us, queued_us, encoded_us], .. } = announced;
-        if after.table != self.table || size != announced.size || origin.by == self.by {
+        let is_of_the_table = [self.table, After::fenceable(self.table)].contains(&after.table);
+        if !is_of_the_table || size != announced.size || origin.by == self.by {
             return;
         }
         self.peers.saw(origin.by, sealed_us);
@@ -202,7 +203,6 @@ impl Gatherer {
 
 #[cfg(test)]
 mod tests {
-    use super::super::After;
     use super::super::tests::{group, origin};
     use super::*;
 

@@ -7,7 +7,8 @@
 //!
 //! The log alone ensures that no file is committed twice. The key names a version that existed before the file was stored.
 //! Only later versions can add the file, and a producer that commits it has read all of these. The key also identifies the
-//! table: files may outlive it, and another table may be created in its place.
+//! table: files may outlive it, and another table may be created in its place. No file is committed after the end of its
+//! epoch's stream, which is how a [`Fence`](super::fence::Fence) works.
 
 mod gather;
 mod peers;
@@ -22,6 +23,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use self::gather::Gatherer;
+use super::producer::Progress;
 use crate::error::CoreError;
 use crate::log::MIN_RETENTION;
 use crate::log::announcement::{After, Announcement, table_of_announced};
@@ -76,6 +78,8 @@ pub(crate) struct GroupCommit {
     others: Vec<StoredFile>,
     /// The latest version in which another producer committed files of ours, and the commit id of its entry.
     committed_by_another: (u64, Uuid),
+    /// All such versions since they were last taken.
+    progress: Vec<Progress>,
     commit_id: Uuid,
     commit_sent_us: i64,
 }
@@ -132,9 +136,21 @@ impl GroupCommit {
             own: Vec::new(),
             others: Vec::new(),
             committed_by_another: (version, Uuid::nil()),
+            progress: Vec::new(),
             commit_id: Uuid::nil(),
             commit_sent_us: 0,
         }
+    }
+
+    /// Announces our files so that the leaders of earlier releases, which commit files of ended epochs, leave them alone.
+    pub(crate) fn for_leaders_that_heed_fences(mut self) -> Self {
+        self.tip.table = After::fenceable(self.tip.table);
+        self
+    }
+
+    /// The commits of our files by others that were read since the last call.
+    pub(crate) fn take_progress(&mut self) -> Vec<Progress> {
+        std::mem::take(&mut self.progress)
     }
 
     pub(crate) fn known_tip(&self) -> KnownTip {
@@ -277,14 +293,17 @@ impl Proposal for GroupCommit {
         sealed
             .filter(|(by, _)| *by != self.by)
             .for_each(|(by, sealed_us)| self.gatherer.peers.saw(by, sealed_us));
-        entry.end.inspect(|end| self.gatherer.peers.ended(end.by));
+        if let Some(end) = entry.end {
+            self.gatherer.peers.ended(end.by);
+            // No file begins with this number.
+            self.next_seqs.insert(end.by, u64::MAX);
+        }
         // A leader that has ended its stream commits nothing more.
         self.leader = self.leader.filter(|leader| entry.end.is_none_or(|end| end.by != *leader));
         let origins = || entry.adds.iter().filter_map(|add| add.origin);
         origins().for_each(|origin| self.committed(origin));
-        if !origins().any(|origin| origin.by == self.by) {
-            return Ok(());
-        }
+        let Some(progress) = Progress::in_entry(self.by, version, entry) else { return Ok(()) };
+        self.progress.push(progress);
         // In an entry, the files of the producer that committed it come first.
         self.leader = origins().next().map(|origin| origin.by);
         self.committed_by_another = (version, entry.commit_id.unwrap_or_default());

@@ -1,0 +1,110 @@
+//! Ends an epoch that has failed, so that another can follow it.
+//!
+//! A failed epoch may have a PUT of an entry on its way, and with group commit, stored files that others will commit. Its
+//! end of stream stops both. It is committed at the first free version, which is that PUT's or a later one, and a leader
+//! commits no file of an epoch that has ended. The versions before it show what the epoch has committed after all.
+
+use bytes::Bytes;
+use s3mq_clock::Anchor;
+use tokio::time::Instant;
+use uuid::Uuid;
+
+use super::producer::{Progress, Tip};
+use crate::error::CoreError;
+use crate::log::entry::{EndOfStream, Entry, ProducerEpoch, commit_of_end};
+use crate::log::lake::Lake;
+use crate::random;
+use crate::table::commit::{Committer, Proposal};
+
+#[derive(Debug)]
+pub(crate) struct Fence {
+    committer: Committer,
+    anchor: Anchor,
+    end: End,
+}
+
+/// An epoch that can commit nothing more.
+#[derive(Debug)]
+pub(crate) struct Fenced {
+    /// The version of its end of stream.
+    pub tip: Tip,
+    /// Its commits that it didn't know of.
+    pub found: Vec<Progress>,
+    /// Whether there may be more of these, in versions that were cleaned away.
+    pub has_unread_versions: bool,
+}
+
+#[derive(Debug)]
+struct End {
+    by: ProducerEpoch,
+    commit_id: Uuid,
+    sent_us: i64,
+    messages: u64,
+    /// The first version that wasn't read.
+    next: u64,
+    found: Vec<Progress>,
+    has_unread_versions: bool,
+}
+
+impl Fence {
+    /// For an epoch whose pipeline has ended. `known` is its last known commit, or the version after which it began. That
+    /// was the end of the log at `seen` or later.
+    pub(crate) fn new(
+        lake: &Lake,
+        anchor: Anchor,
+        by: ProducerEpoch,
+        known: Progress,
+        seen: Instant,
+    ) -> Self {
+        let Progress { messages, version } = known;
+        let end = End {
+            by,
+            commit_id: random::id(),
+            sent_us: 0,
+            messages,
+            next: version + 1,
+            found: Vec::new(),
+            has_unread_versions: false,
+        };
+        Self { committer: Committer::after(lake.clone(), version, seen), anchor, end }
+    }
+
+    /// Commits the end of stream. It may be called again after an error.
+    pub(crate) async fn commit(&mut self) -> Result<Fenced, CoreError> {
+        let asked = Instant::now();
+        self.end.sent_us = self.anchor.now_us();
+        let version = self.committer.commit_proposal(&mut self.end).await?.version;
+        let (found, has_unread_versions) =
+            (std::mem::take(&mut self.end.found), self.end.has_unread_versions);
+        Ok(Fenced {
+            tip: Tip { version, asked },
+            found,
+            has_unread_versions: has_unread_versions || self.end.next < version,
+        })
+    }
+}
+
+impl Proposal for End {
+    type Error = CoreError;
+
+    fn commit_id(&self) -> Uuid {
+        self.commit_id
+    }
+
+    fn entry(&self) -> Bytes {
+        let end = EndOfStream { by: self.by, count: self.messages, committed_us: None, version: 0 };
+        commit_of_end(self.commit_id, end, self.sent_us).into()
+    }
+
+    fn passed(&mut self, version: u64, entry: &Entry) -> Result<(), CoreError> {
+        // Not by `skipped`: an attempt may fail between leaving versions out and saying so.
+        self.has_unread_versions |= version > self.next || entry.missing_adds > 0;
+        self.next = version + 1;
+        if let Some(progress) = Progress::in_entry(self.by, version, entry) {
+            self.messages = progress.messages;
+            // The versions of its earlier messages may be among the unread ones.
+            self.found.extend((!self.has_unread_versions).then_some(progress));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,131 @@
+//! The batches of a producer from their closing until they are committed or have failed. Both happen in their order.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::SetOnce;
+
+use super::{Error, MAX_KEY_BYTES};
+use crate::data::batch::Batch;
+use crate::produce::cadence::Cadence;
+use crate::produce::producer::Progress;
+
+/// The version of a batch, or why it has failed. It is set once.
+pub(super) type Outcome = Arc<SetOnce<Result<u64, Error>>>;
+
+#[derive(Debug, Default)]
+pub(super) struct Batches {
+    /// Those that the current epoch was given. They come before the `waiting` ones.
+    appended: VecDeque<Closed>,
+    waiting: VecDeque<Closed>,
+    /// How many messages the current epoch was given.
+    epoch_messages: u64,
+    /// The last commit that is known of it, or the version after which it began.
+    progress: Progress,
+    /// Messages that were confirmed.
+    pub committed: u64,
+    /// Those of them that came before the first failure.
+    pub committed_first: u64,
+    pub failed: u64,
+    pub last_error: Option<Error>,
+}
+
+#[derive(Debug)]
+struct Closed {
+    /// `None` once it is appended, unless it may have to be appended again.
+    batch: Option<Arc<Batch>>,
+    messages: u64,
+    /// How many messages its epoch has with it.
+    end: u64,
+    /// When it was closed, in running time.
+    closed_at: Duration,
+    outcome: Outcome,
+}
+
+impl Batches {
+    /// For a first epoch that begins after this version.
+    pub(super) fn new(version: u64) -> Self {
+        Self { progress: Progress { messages: 0, version }, ..Self::default() }
+    }
+
+    pub(super) fn push(&mut self, batch: Batch, outcome: Outcome, closed_at: Duration) {
+        let messages = batch.len() as u64;
+        self.waiting.push_back(Closed { batch: Some(Arc::new(batch)), messages, end: 0, closed_at, outcome });
+    }
+
+    /// Whether those that wait are less than a full batch together.
+    pub(super) fn has_room(&self, max_bytes: usize) -> bool {
+        let waiting = || self.waiting.iter().filter_map(|closed| closed.batch.as_deref());
+        let key_bytes = waiting().filter_map(|batch| batch.keys.as_ref()).map(|keys| keys.text.len());
+        waiting().map(Batch::bytes).sum::<usize>() < max_bytes.max(1)
+            && waiting().map(Batch::len).sum::<usize>() < Cadence::MAX_BATCH_MESSAGES
+            && key_bytes.sum::<usize>() < MAX_KEY_BYTES
+    }
+
+    /// The next batch for the current epoch. With `keep`, it is still there for another.
+    pub(super) fn next_to_append(&mut self, keep: bool) -> Option<Arc<Batch>> {
+        let mut closed = self.waiting.pop_front()?;
+        let batch = if keep { closed.batch.clone() } else { closed.batch.take() };
+        self.epoch_messages += closed.messages;
+        self.appended.push_back(Closed { end: self.epoch_messages, ..closed });
+        batch
+    }
+
+    /// Confirms the batches that a commit of the current epoch has.
+    pub(super) fn confirm(&mut self, progress: Progress) {
+        self.progress = self.progress.max(progress);
+        while self.appended.front().is_some_and(|closed| closed.end <= progress.messages)
+            && let Some(closed) = self.appended.pop_front()
+        {
+            self.committed += closed.messages;
+            self.committed_first += if self.failed == 0 { closed.messages } else { 0 };
+            let _ = closed.outcome.set(Ok(progress.version));
+        }
+    }
+
+    pub(super) fn progress(&self) -> Progress {
+        self.progress
+    }
+
+    /// Has the next epoch begin after this version, with what the current one has left.
+    pub(super) fn begin_epoch(&mut self, version: u64) {
+        self.appended.append(&mut self.waiting);
+        self.waiting = std::mem::take(&mut self.appended);
+        (self.epoch_messages, self.progress) = (0, Progress { messages: 0, version });
+    }
+
+    /// Fails the batches that were closed at this time or before.
+    pub(super) fn fail_until(&mut self, closed_at: Duration, error: &Error) {
+        let count = self.all().take_while(|closed| closed.closed_at <= closed_at).count();
+        self.fail_first(count, error);
+    }
+
+    pub(super) fn fail_appended(&mut self, error: &Error) {
+        self.fail_first(self.appended.len(), error);
+    }
+
+    fn fail_first(&mut self, count: usize, error: &Error) {
+        let first = std::iter::from_fn(|| self.appended.pop_front().or_else(|| self.waiting.pop_front()));
+        for closed in first.take(count) {
+            self.failed += closed.messages;
+            self.last_error = Some(error.clone());
+            let _ = closed.outcome.set(Err(error.clone()));
+        }
+    }
+
+    /// How many messages they have.
+    pub(super) fn pending(&self) -> u64 {
+        self.all().map(|closed| closed.messages).sum()
+    }
+
+    /// That of the last one, or a success if there is none.
+    pub(super) fn last_outcome(&self) -> Outcome {
+        let success = || Arc::new(SetOnce::from(Ok(self.progress.version)));
+        self.waiting.back().or(self.appended.back()).map_or_else(success, |closed| closed.outcome.clone())
+    }
+
+    fn all(&self) -> impl Iterator<Item = &Closed> {
+        self.appended.iter().chain(&self.waiting)
+    }
+}

@@ -1,0 +1,168 @@
+//! The task of a producer: it closes batches and appends them, and with `continue_after_outage`, has one epoch follow another.
+//!
+//! Messages run out of time only between two epochs. Within one, the timeouts of its requests decide.
+
+use std::convert::Infallible;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use s3mq_clock::{Timer, monotonic_ns};
+use tokio::time::{sleep, sleep_until};
+
+use super::{Error, Shared};
+use crate::error::{CoreError, ErrorKind};
+use crate::produce::cadence::Cadence;
+use crate::produce::fence::{Fence, Fenced};
+use crate::produce::producer::{Producer, ProducerOptions, Tip};
+use crate::storage::{LOOK_INTERVAL, MAX_BACKOFF};
+
+/// The messages of a batch run out of time together. So one that is held up is closed after this part of their time.
+const PARTS_OF_THE_TIMEOUT: u32 = 32;
+
+/// How a producer's epochs append.
+#[derive(Debug)]
+pub(in crate::queue) struct Epochs {
+    pub options: ProducerOptions,
+    /// Where the first begins.
+    pub tip: Tip,
+}
+
+impl Shared {
+    /// Appends batches until the producer is closed or fails.
+    pub(super) async fn run(self: &Arc<Self>, epochs: Epochs) -> Result<(), Error> {
+        let Some(timeout) = self.rules.message_timeout else {
+            return self.append_all(self.start_epoch(&epochs)).await.map_err(Error::from);
+        };
+        let ended = tokio::select! {
+            biased;
+            ended = self.run_epochs(epochs, timeout) => ended,
+            never = self.close_overdue_batches(timeout / PARTS_OF_THE_TIMEOUT) => match never {},
+        };
+        let state = self.state.lock();
+        ended.and_then(|()| state.failures_after(0))
+    }
+
+    fn start_epoch(self: &Arc<Self>, Epochs { options, tip }: &Epochs) -> Producer {
+        let shared = self.clone();
+        let confirm = move |progress| shared.state.lock().closed.confirm(progress);
+        Producer::start(&self.rules.lake, options.clone(), *tip, confirm)
+    }
+
+    async fn run_epochs(self: &Arc<Self>, mut epochs: Epochs, timeout: Duration) -> Result<(), Error> {
+        loop {
+            let producer = self.start_epoch(&epochs);
+            let by = producer.epoch();
+            let Err(error) = self.append_all(producer).await else { return Ok(()) };
+            // After an outage, the log may not show what became of a commit. If the store refuses commits, the fence fails too.
+            let is_of_a_commit = error.is_of_a_commit();
+            let error = Error::from(error);
+            if !is_of_a_commit && error.kind() != ErrorKind::Unavailable || self.state.lock().is_done() {
+                return Err(error);
+            }
+            let place = self.rules.lake.describe();
+            tracing::warn!("{error}; the producer of {place} goes on once the store takes commits again");
+            let known = self.state.lock().closed.progress();
+            let fence = Fence::new(&self.rules.lake, self.rules.anchor.clone(), by, known, epochs.tip.asked);
+            let fenced = async {
+                // Epochs that fail at once must not fill the log with their ends.
+                sleep_until(epochs.tip.asked + MAX_BACKOFF).await;
+                commit_when_possible(fence).await
+            };
+            let fenced = tokio::select! {
+                biased;
+                // What was sent has failed, and `run` says so.
+                () = self.expire_until_done(timeout, &error) => return Ok(()),
+                fenced = fenced => fenced?,
+            };
+            let closed = &mut self.state.lock().closed;
+            fenced.found.into_iter().for_each(|progress| closed.confirm(progress));
+            if fenced.has_unread_versions {
+                closed.fail_appended(&error);
+            }
+            closed.begin_epoch(fenced.tip.version);
+            epochs.tip = fenced.tip;
+        }
+    }
+
+    /// Appends batches until the producer is closed or the epoch fails.
+    async fn append_all(&self, mut producer: Producer) -> Result<(), CoreError> {
+        let far_enough = Cadence::progress(&producer, self.rules.interval, self.rules.is_in_group);
+        let (mut timer, mut committed, mut appended) = (Timer::new(), producer.committed(), 0);
+        let mut has_failed = pin!(async move { while committed.changed().await.is_ok() {} });
+        let keep = self.rules.message_timeout.is_some();
+        loop {
+            let (next, boundary_ns, is_closed) = {
+                let mut state = self.state.lock();
+                let mut next = state.closed.next_to_append(keep);
+                if next.is_none() && state.is_due(*far_enough.borrow() < appended) {
+                    state.close_batch(self.rules.max_batch_bytes);
+                    self.has_room.notify_waiters();
+                    if !self.rules.is_in_group && producer.has_collided() {
+                        state.cadence.postpone(monotonic_ns());
+                    }
+                    next = state.closed.next_to_append(keep);
+                }
+                (next, (!state.batch.is_empty()).then(|| state.cadence.boundary_ns()), state.is_closed)
+            };
+            match next {
+                Some(batch) => {
+                    appended += 1;
+                    producer.append(Arc::unwrap_or_clone(batch)).await?;
+                }
+                None if is_closed => break,
+                None => tokio::select! {
+                    biased;
+                    () = &mut has_failed => break,
+                    () = self.changed.notified() => {}
+                    () = timer.until_ns(boundary_ns.unwrap_or_default()), if boundary_ns.is_some() => {}
+                },
+            }
+        }
+        producer.finish().await.map(drop)
+    }
+
+    /// Closes each batch that is still open `delay` after its interval. It also keeps the running time going.
+    async fn close_overdue_batches(&self, delay: Duration) -> Infallible {
+        loop {
+            sleep(LOOK_INTERVAL).await;
+            let mut state = self.state.lock();
+            let open_for = state.running_time().saturating_sub(state.opened_at);
+            let interval =
+                if state.is_urgent || state.is_closed { Duration::ZERO } else { self.rules.interval };
+            if !state.batch.is_empty()
+                && open_for > interval + delay.max(LOOK_INTERVAL)
+                && state.closed.has_room(self.rules.max_batch_bytes)
+            {
+                state.close_batch(self.rules.max_batch_bytes);
+                self.has_room.notify_waiters();
+                self.changed.notify_one();
+            }
+        }
+    }
+
+    /// Fails the batches whose time runs out. Returns once the producer is closed and has none left.
+    async fn expire_until_done(&self, timeout: Duration, error: &Error) {
+        loop {
+            {
+                let mut state = self.state.lock();
+                if let Some(closed_at) = state.running_time().checked_sub(timeout) {
+                    state.closed.fail_until(closed_at, error);
+                }
+                if state.is_done() {
+                    return;
+                }
+            }
+            sleep(LOOK_INTERVAL).await;
+        }
+    }
+}
+
+async fn commit_when_possible(mut fence: Fence) -> Result<Fenced, Error> {
+    loop {
+        match Box::pin(fence.commit()).await.map_err(Error::from) {
+            Err(error) if error.kind() == ErrorKind::Unavailable => sleep(MAX_BACKOFF).await,
+            fenced => return fenced,
+        }
+    }
+}
