@@ -188,7 +188,7 @@ class BaseProducer(Closable):
 
     @property
     def pending(self) -> int:
-        """How many messages were sent and aren't known to be committed."""
+        """How many messages were sent and aren't known to be committed, or given up by `continue_after_outage`."""
         return self._inner.pending()
 
     def _abandon(self) -> None:
@@ -239,6 +239,10 @@ class Confirmation:
     def result(self, timeout: Seconds | None = None) -> None:
         """Waits for the commit. Raises its error, or TimeoutError."""
         wait(self._commit.outcome(), timeout)
+
+    def version(self, timeout: Seconds | None = None) -> int:
+        """Like `result`, and returns the table's version that has added the message; for a batch, its last row."""
+        return wait(self._commit.outcome(), timeout)
 
     def exception(self, timeout: Seconds | None = None) -> Error | None:
         """Like `result`, but returns the commit's error."""

@@ -112,7 +112,8 @@ class _Block(Closable):
 class Producer(BaseProducer, _Block):
     """Sends messages, and commits them in order. Leaving its `with` block commits all, also after an exception.
 
-    After a failure of the store, every call raises that error.
+    After a failure of the store, every call raises that error. With `continue_after_outage`, an outage fails only
+    some messages: the next `flush` raises for them, and `close` does.
     """
 
     def send(self, data: Bytes, key: Bytes | None = None) -> Confirmation:
@@ -128,8 +129,10 @@ class Producer(BaseProducer, _Block):
         It has the column `data` and perhaps `key`, each binary or string. One plain array, column or Series counts
         as `data`. A null key is no key. A null in `data` raises InvalidError, which says how many rows were sent.
         """
+        commit = None
         for rows in _native.RecordBatches(batch):
-            commit = wait(self._inner.send_rows(rows))
+            commit = wait(self._inner.send_rows(rows, commit))
+        assert commit  # Even an empty table gives one record batch.
         return Confirmation(commit, self._callbacks)
 
     def flush(self, timeout: Seconds | None = None) -> None:

@@ -40,6 +40,8 @@ class ProducerOptions(TypedDict, total=False):
 
     commit_interval: how often a batch is committed; 1 s. With 0 (the bench's `auto`), as soon as the last one is.
     group_commit: share commits with the table's other producers that do so, at the same interval; False.
+    continue_after_outage: fail only the messages that have waited for `stall_timeout`, and send later ones once the
+        store is back; False. A failed one may still be committed, but never twice, and never after a later one.
     retention: expire the table's messages that are older, at least 10 s; never. One producer of a table is enough.
     keep_unacknowledged: have retention leave what a subscription hasn't acknowledged; False.
     keys: True requires a table with keys, False creates one without. By default a new table has them.
@@ -53,6 +55,7 @@ class ProducerOptions(TypedDict, total=False):
 
     commit_interval: Seconds | None
     group_commit: bool | None
+    continue_after_outage: bool | None
     retention: Seconds | None
     keep_unacknowledged: bool | None
     keys: bool | None

@@ -160,10 +160,11 @@ class Producer(BaseProducer, _Block):
 
     async def send_batch(self, batch: ArrowArray | ArrowStream) -> Confirmation:
         """See `s3mq.Producer.send_batch`. If it is cancelled, the first rows may have been sent."""
-        batches = _native.RecordBatches(batch)
+        batches, commit = _native.RecordBatches(batch), None
         # A stream may take any time for its next batch.
         while rows := await asyncio.to_thread(next, batches, None):
-            commit = await finish(self._inner.send_rows(rows))
+            commit = await finish(self._inner.send_rows(rows, commit))
+        assert commit  # Even an empty table gives one record batch.
         return Confirmation(commit, self._callbacks)
 
     async def flush(self) -> None:

@@ -133,6 +133,7 @@ pub(crate) fn of_producer(
     Ok(match argument.name {
         "commit_interval" => builder.commit_interval(argument.duration()?),
         "group_commit" => builder.group_commit(argument.switch()?),
+        "continue_after_outage" => builder.continue_after_outage(argument.switch()?),
         "retention" => builder.retention(argument.duration()?),
         "keep_unacknowledged" => builder.keep_unacknowledged(argument.switch()?),
         "keys" => builder.keys(argument.switch()?),

@@ -2,9 +2,9 @@
 
 use std::borrow::Cow;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use futures::FutureExt;
+use parking_lot::Mutex;
 use pyo3::prelude::*;
 use pyo3::types::{PyByteArray, PyBytes, PyMemoryView, PyString};
 use s3mq_queue::{Confirmation, QueueProducer};
@@ -69,18 +69,24 @@ impl Producer {
         }))
     }
 
-    fn send_rows(&self, rows: &Rows) -> PyResult<Call> {
-        let sending = Arc::new((self.0.get()?.clone(), rows.clone(), AtomicUsize::new(0)));
+    /// Returns the commit of these rows and the `earlier` ones.
+    fn send_rows(&self, rows: &Rows, earlier: Option<&Commit>) -> PyResult<Call> {
+        let earlier = earlier.map(|commit| commit.0.get().cloned()).transpose()?;
+        let sending = Arc::new((self.0.get()?.clone(), rows.clone(), Mutex::new((0, earlier))));
         Ok(Call::repeatable(move || {
             let sending = sending.clone();
             async move {
-                let (producer, rows, sent) = &*sending;
+                let (producer, rows, progress) = &*sending;
                 loop {
-                    let rest = rows.starting_at(sent.load(Relaxed));
-                    let (count, confirmation) = producer.send_some(rest).await.map_err(exception)?;
-                    if sent.fetch_add(count, Relaxed) + count == rows.len() {
-                        return Commit::of(Ok(confirmation));
+                    let rest = rows.starting_at(progress.lock().0);
+                    let (count, last) = producer.send_some(rest).await.map_err(exception)?;
+                    let (sent, earlier) = &mut *progress.lock();
+                    let all = earlier.take().into_iter().fold(last, |last, earlier| earlier.and(last));
+                    *sent += count;
+                    if *sent == rows.len() {
+                        return Commit::of(Ok(all));
                     }
+                    *earlier = Some(all);
                 }
             }
         }))
@@ -88,8 +94,10 @@ impl Producer {
 
     fn flush(&self) -> PyResult<Call> {
         let producer = self.0.get()?.clone();
-        // A second attempt would also wait for what other threads have sent since.
-        Call::spawned(async move { producer.flush().await })
+        // A second flush would also wait for what other threads have sent since. In a task of its own, one could report a
+        // failure to a caller that has stopped waiting.
+        let flush = async move { producer.flush().await }.boxed().shared();
+        Ok(Call::repeatable(move || flush.clone().map(|flushed| flushed.map_err(exception))))
     }
 
     fn close(&self) -> PyResult<Call> {
@@ -126,8 +134,12 @@ impl Commit {
         Ok(confirmation.is_committed() || confirmation.clone().into_future().now_or_never().is_some())
     }
 
+    /// Its version.
     fn outcome(&self) -> PyResult<Call> {
         let confirmation = self.0.get()?.clone();
-        Ok(Call::repeatable(move || confirmation.clone().into_future().map(|made| made.map_err(exception))))
+        Ok(Call::repeatable(move || {
+            let confirmation = confirmation.clone();
+            async move { confirmation.version().await.map_err(exception) }
+        }))
     }
 }
