@@ -26,6 +26,19 @@ fn a_plan_needs_no_store_and_says_what_it_can_not_know() {
 }
 
 #[test]
+fn a_plan_suggests_express_unless_it_is_for_another_store() {
+    for (store, is_suggested) in [
+        ("", true),
+        ("--s3-backend minio", false),
+        ("--store-model minio-lan", false),
+        ("--prices r2", false),
+    ] {
+        let plan = s3mq(&format!("plan --rate 100 {store}")).run();
+        plan.exits(0).check(plan.stdout.contains("S3 Express (") == is_suggested, store);
+    }
+}
+
+#[test]
 fn the_capacity_is_the_highest_rate_that_meets_the_objective() {
     let search = format!(
         "capacity --seconds-to-stream 1 --autocommit-duration-ms 50 --warmup-seconds 0 --quiet {EARLY}"

@@ -236,7 +236,15 @@ impl Setup {
         let store = self.args.storage.resolve(bucket).ok();
         self.info.store_traits = store.as_ref().map(traits_of).unwrap_or_default();
         let calls_kms = UploadSettings::from_env().map_err(Failure::usage)?.calls_kms();
-        price(&mut self.info, &self.prices, store.as_ref(), calls_kms)
+        price(&mut self.info, &self.prices, store.as_ref(), calls_kms)?;
+        // A plan that names no other store is for the one whose prices it has.
+        if store.is_none()
+            && self.args.storage.backend() != BackendArg::Minio
+            && self.info.store_model.is_none()
+        {
+            self.info.store_traits.kind = self.info.priced_store.unwrap_or_default();
+        }
+        Ok(())
     }
 }
 
