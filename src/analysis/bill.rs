@@ -55,7 +55,7 @@ impl Deployment {
         let Loads { commits, finding_commits, subscriptions, .. } = &mut least.loads;
         (commits.gets, commits.lists, *subscriptions, least.entry_reads[0]) = Default::default();
         // One poll a second where commits are rarer, unless consumers poll less often.
-        let polls = (self.followers() * f64::from(self.tables)).min(self.idle_polls());
+        let polls = self.all_followers().min(self.idle_polls());
         finding_commits.gets = finding_commits.gets.max(polls);
         self.priced(&least, Stored::of(traffic.files, Stored::default(), self.retention.map(Seconds::as_f64)))
     }
@@ -97,7 +97,7 @@ impl Deployment {
 
     /// The requests a second of all consumers while nothing is sent.
     pub(crate) fn idle_load(&self) -> Load {
-        let lists = self.followers() * f64::from(self.tables) / IDLE_LIST_INTERVAL.as_secs_f64();
+        let lists = self.all_followers() / IDLE_LIST_INTERVAL.as_secs_f64();
         Load { gets: self.idle_polls(), lists, ..Load::default() } + self.resting().subscriptions()
     }
 

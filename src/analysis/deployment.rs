@@ -15,7 +15,9 @@ use crate::model::result::{RunInfo, StepReport};
 use crate::model::store::StoreKind;
 use crate::model::units::{Rate, Seconds};
 use crate::model::workload::{Arrival, MAX_BATCH_BYTES, MAX_BATCH_MESSAGES, PartitionBy};
-use s3mq_queue::{ConsumerOptions, DataCompression, SubscriptionOptions, SubscriptionType};
+use s3mq_queue::{
+    ConsumerOptions, DataCompression, IDLE_LIST_INTERVAL, SubscriptionOptions, SubscriptionType,
+};
 
 /// About what a data file has besides its messages.
 const FOOTER_BYTES: f64 = 305.0;
@@ -25,6 +27,15 @@ pub(super) const ENTRY_BYTES: f64 = 800.0;
 const DAY_SECONDS: f64 = 86_400.0;
 /// With so many messages an interval at random times, a producer has none in less than one interval of a hundred.
 const STEADY_MESSAGES: f64 = 5.0;
+
+// The following figures were counted on the embedded store and SeaweedFS, with commits every 20 ms to 2 s.
+
+/// The most GETs of log entries that don't exist yet, of a consumer in each commit interval.
+pub(super) const MISSES_AN_INTERVAL: f64 = 6.0;
+/// The same GETs of a consumer for each further commit within an interval.
+const MISSES_AN_EARLY_COMMIT: f64 = 2.0;
+/// The same GETs of a producer, for each log entry of another one.
+pub(super) const PRODUCER_MISSES: f64 = 0.5;
 
 /// Producers, consumers and tables with their options, on a store with its prices.
 #[derive(Clone, Debug)]
@@ -118,6 +129,11 @@ impl Deployment {
         f64::from(self.groups) * members.map_or(1.0, |&(_, members)| members.into())
     }
 
+    /// The same on all tables.
+    pub(super) fn all_followers(&self) -> f64 {
+        self.followers() * f64::from(self.tables)
+    }
+
     /// How often each data file is fetched. To find its keys, each member of a `key_shared` subscription fetches all.
     fn fetches(&self) -> f64 {
         match &self.subscription {
@@ -130,7 +146,7 @@ impl Deployment {
 
     /// The GETs a second of all consumers while no commit comes.
     pub(super) fn idle_polls(&self) -> f64 {
-        self.followers() * f64::from(self.tables) / self.idle_pause.as_secs_f64()
+        self.all_followers() / self.idle_pause.as_secs_f64()
     }
 
     /// The requests a second for the state of all subscriptions.
@@ -184,6 +200,19 @@ impl Deployment {
             subscriptions: self.subscriptions(),
         };
         Traffic { loads, entry_reads, messages, files, entries }
+    }
+
+    /// The `least` traffic, and the most polls that may miss.
+    pub(super) fn most_traffic(&self, least: Traffic) -> Traffic {
+        let (intervals, followers) = (self.commit_seconds.recip(), self.all_followers());
+        // Full batches are committed before their interval ends, and consumers wait for each of those too.
+        let early = (least.files.objects / f64::from(self.producers) - intervals).max(0.0);
+        let misses = (MISSES_AN_INTERVAL * intervals + MISSES_AN_EARLY_COMMIT * early) * followers;
+        let mut most = least;
+        most.loads.commits.gets *= 1.0 + PRODUCER_MISSES;
+        most.loads.finding_commits.gets += misses.max(self.idle_polls());
+        most.loads.finding_commits.lists += followers / IDLE_LIST_INTERVAL.as_secs_f64();
+        most
     }
 
     /// The least traffic at `rate`, with messages that take as much room in a data file as those of `sample`.

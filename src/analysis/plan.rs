@@ -4,7 +4,7 @@
 use serde::Serialize;
 
 use super::cost::MONTH_SECONDS;
-use super::deployment::ENTRY_BYTES;
+use super::deployment::{ENTRY_BYTES, MISSES_AN_INTERVAL, PRODUCER_MISSES};
 use super::kafka_cost::{KafkaCost, KafkaTopic};
 use super::saving::spare_seconds;
 use super::{Deployment, Saving, Stored, Traffic};
@@ -14,7 +14,7 @@ use crate::model::cost::{Load, Prices};
 use crate::model::result::RunInfo;
 use crate::model::units::{Rate, Seconds};
 use crate::model::workload::{Payload, Records};
-use s3mq_queue::{Batch, IDLE_LIST_INTERVAL};
+use s3mq_queue::Batch;
 
 /// The plan of a bench.
 #[derive(Debug)]
@@ -110,14 +110,8 @@ const HAND_OVER_US: i64 = 1_000;
 /// Commit PUTs that lose their version to another producer when a table is created and when streams end, for each producer
 /// of the table but the first.
 const LOST_PUTS: f64 = 3.5;
-/// The most GETs of log entries that don't exist yet, of a consumer in each commit interval.
-const MISSES_AN_INTERVAL: f64 = 6.0;
-/// The same GETs of a consumer for each further commit within an interval.
-const MISSES_AN_EARLY_COMMIT: f64 = 2.0;
-/// The same GETs of a consumer while it starts and ends.
+/// GETs of log entries that don't exist yet, of a consumer while it starts and ends.
 const MISSES_BESIDE: f64 = 40.0;
-/// The same GETs of a producer, for each log entry of another one.
-const PRODUCER_MISSES: f64 = 0.5;
 /// The most LISTs of a producer or a consumer, without those for group commits and those of an idle consumer.
 const LISTS_A_ROLE: f64 = 5.0;
 
@@ -202,7 +196,10 @@ impl Planner<'_> {
             per_second: ran.map(|traffic| traffic.load()),
             usd_per_month,
             bill: billed.map(|traffic| deployment.bill(&traffic, billed_rate)),
-            saving: deployment.savings(billed, billed_rate, spare).first().copied(),
+            saving: deployment
+                .savings(billed[0], Deployment::most_traffic, billed_rate, spare)
+                .first()
+                .copied(),
             stored: Stored::of(files, entries, kept_seconds),
             checkpoints: deployment.checkpoints(&billed[0]),
             replay: Replay::of(
@@ -228,21 +225,12 @@ impl Planner<'_> {
         let a_file = file_bytes(self.info, self.records, rate, messages_a_file as u64)? as f64;
         let files = Stored { bytes: a_file * messages / messages_a_file / seconds, objects: files / seconds };
         let least = deployment.least_traffic(rate.per_second(), files, commits / seconds);
-
-        let (intervals, followers) = (deployment.commit_seconds.recip(), self.followers());
-        // Full batches are committed before their interval ends, and consumers wait for each of those too.
-        let early = (files.objects / f64::from(deployment.producers) - intervals).max(0.0);
-        let misses = (MISSES_AN_INTERVAL * intervals + MISSES_AN_EARLY_COMMIT * early) * followers;
-        let mut most = least;
-        most.loads.commits.gets *= 1.0 + PRODUCER_MISSES;
-        most.loads.finding_commits.gets += misses.max(deployment.idle_polls());
-        most.loads.finding_commits.lists += followers / IDLE_LIST_INTERVAL.as_secs_f64();
-        Ok([least, most])
+        Ok([least, deployment.most_traffic(least)])
     }
 
     /// The least and the most requests of a bench with this traffic for `seconds`, with its start and its end.
     fn totals(&self, [least, most]: [Traffic; 2], seconds: f64) -> [Load; 2] {
-        let (deployment, followers) = (&self.deployment, self.followers());
+        let (deployment, followers) = (&self.deployment, self.deployment.all_followers());
         let (producers, tables) = (f64::from(deployment.producers), f64::from(deployment.tables));
         // One entry creates the table, and one ends the stream of each producer.
         let (entries, others) = (tables + producers, deployment.other_producers());
@@ -258,11 +246,6 @@ impl Planner<'_> {
         let least = least.load() * seconds + once;
         // The minimum is lower than the estimate: a producer that has ended, for example, reads no later entries.
         [Load { gets: least.gets * 0.9, ..least }, most.load() * seconds + once + at_most]
-    }
-
-    /// The consumers that follow a log, on all tables.
-    fn followers(&self) -> f64 {
-        self.deployment.followers() * f64::from(self.deployment.tables)
     }
 }
 

@@ -226,7 +226,8 @@ impl Question {
         }
         let deployment = self.deployment.paced_like(step);
         let spare = spare_seconds(&limits, step.rate, |limit, _| limit.highest_seconds(step));
-        deployment.savings([Traffic::billed(step, &deployment); 2], deployment.billed_rate(step.rate), spare)
+        let traffic = Traffic::billed(step, &deployment);
+        deployment.savings(traffic, |_, measured| measured, deployment.billed_rate(step.rate), spare)
     }
 
     /// The end of a note on storage or cost: the average rate, if that is what they go by.

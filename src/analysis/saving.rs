@@ -48,24 +48,27 @@ pub(crate) struct Saving {
 }
 
 impl Deployment {
-    /// The changes that are worth making, the largest saving first. `traffic` is the least and the most at the billed
-    /// `rate`, and the commit interval may grow by `spare_seconds`.
+    /// The changes that are worth making, the largest saving first. `traffic` is that at the billed `rate`, and `at_most`
+    /// gives its upper bound, before a change and after it. The commit interval may grow by `spare_seconds`.
     pub(super) fn savings(
         &self,
-        traffic: [Traffic; 2],
+        traffic: Traffic,
+        at_most: fn(&Self, Traffic) -> Traffic,
         rate: Rate,
         spare_seconds: Option<f64>,
     ) -> Vec<Saving> {
-        let bills = traffic.map(|traffic| self.charges(&traffic).total());
+        let bills_of = |deployment: &Self, traffic| {
+            [traffic, at_most(deployment, traffic)].map(|traffic| deployment.charges(&traffic).total())
+        };
+        let bills = bills_of(self, traffic);
         let saving = |change| {
             let changed = self.with(change)?;
-            let mut usd_per_month = [0, 1].map(|end| {
-                let after = match (change, self.zstd_share) {
-                    (Change::Compression, Some(share)) => compressed(traffic[end], share),
-                    _ => traffic[end].changed((self, rate), (&changed, rate)),
-                };
-                bills[end] - changed.charges(&after).total()
-            });
+            let after = match (change, self.zstd_share) {
+                (Change::Compression, Some(share)) => compressed(traffic, share),
+                _ => traffic.changed((self, rate), (&changed, rate)),
+            };
+            let after = bills_of(&changed, after);
+            let mut usd_per_month = [0, 1].map(|end| bills[end] - after[end]);
             usd_per_month.sort_by(f64::total_cmp);
             (usd_per_month[0] >= MIN_USD.max(MIN_SHARE * bills[0])).then_some(Saving {
                 change,
@@ -248,6 +251,23 @@ mod tests {
             let expected =
                 interval_ms.map(|commit_interval_ms| Change::LongerInterval { commit_interval_ms });
             assert_eq!(planned(&info, "100").map(|saving| saving.change), expected, "{:?}", info.objective);
+        }
+    }
+
+    #[test]
+    fn a_planned_saving_is_the_difference_of_two_plans() {
+        let plan = |producers: u16| {
+            let groups = "--subscription a,b --subscription-type key_shared --consumers 2 --lease-seconds 45";
+            let timing = "--ack-interval-ms 5000 --autocommit-duration-ms 500 --group-commit=false";
+            let info = info_of(&format!("--producers {producers} --arrival burst {groups} {timing}"));
+            Plan::of(&info, None, &["1500".parse().unwrap()], 1, &defaults(), true).unwrap().rates.remove(0)
+        };
+        let (before, after) = (plan(3), plan(2));
+        let saving = before.saving.unwrap();
+        assert_eq!(saving.change, Change::FewerProducers { producers: 2 });
+        for end in [0, 1] {
+            let saved = before.bill[end].usd_per_month - after.bill[end].usd_per_month;
+            assert!((saving.usd_per_month[end] / saved - 1.0).abs() < 0.01, "${saved}: {saving}");
         }
     }
 
