@@ -40,7 +40,7 @@ impl fmt::Display for CatchUp {
 }
 
 /// A factor as text, rounded down, so that a consumer that falls behind never shows as `1.0×`.
-pub(crate) fn times(factor: f64) -> String {
+fn times(factor: f64) -> String {
     if factor < 10.0 {
         format!("{:.1}×", (factor * 10.0).floor() / 10.0)
     } else {

@@ -42,7 +42,7 @@ use crate::model::units::Rate;
 
 pub(crate) use answer::{Answer, MAX_COLUMNS, Sentences, Table, cheapest, expense, wrapped};
 pub(crate) use assertion::{Assertion, failed, in_words, parse_objective, unmet};
-pub(crate) use catch_up::{CatchUp, times};
+pub(crate) use catch_up::CatchUp;
 pub(crate) use compare::{Comparison, Limit, RunSet};
 pub(crate) use deployment::Deployment;
 pub(crate) use doubt::{Decision, decision, interval_in_words};

@@ -27,8 +27,7 @@ pub(crate) struct Plan {
     pub(crate) place: &'static str,
     /// Whether they stay there after the bench.
     pub(crate) keeps_data: bool,
-    /// PUTs for ageing the tables of a rate, and what they cost.
-    pub(crate) preload_puts: u64,
+    /// What the PUTs for ageing the tables of a rate cost.
     pub(crate) preload_usd: f64,
     pub(crate) broker_usd: Option<f64>,
     pub(crate) commit_seconds: f64,
@@ -144,7 +143,6 @@ impl Plan {
             repeat,
             place: if is_embedded { "the embedded store" } else { "the bucket" },
             keeps_data: output.keep_data,
-            preload_puts,
             broker_usd: info.broker_usd_per_month,
             commit_seconds,
             average_rate: info.average_rate,

@@ -9,7 +9,8 @@ use super::table::max_width;
 use crate::analysis::{Answer, MAX_COLUMNS, Sentences, Table, wrapped};
 
 /// The columns that a table can do without if it is too wide, in this order.
-const DISPENSABLE: [&str; 5] = ["95 % sure", "p50", "clocks", "catching up", "a month"];
+const DISPENSABLE: [&str; 7] =
+    ["95 % sure", "p50", "clocks", "catching up", "objects", "requests/s", "a month"];
 /// Longer names, such as paths, lose their beginning.
 const MAX_NAME: usize = 26;
 

@@ -283,17 +283,30 @@ fn a_plan_has_the_time_and_the_cost_of_a_replay() {
     for words in
         ["replaying the retention", "2,419,200", "20.2 min", "assumed: 2,000 GETs and 100 MB a second"]
     {
-        plan.exits(0).check(plan.stdout.contains(words), words);
+        plan.exits(0).check(plan.stdout.replace("\n  ", " ").contains(words), words);
     }
+}
+
+#[test]
+fn a_plan_prints_the_parts_of_its_bill_in_one_table_before_the_answer() {
+    let options = "plan --rate 1k --retention 7d --subscription a";
+    let (plan, json) = (s3mq(options).run(), s3mq(options).arg("--json").run());
+    let parts = json_lines(json.exits(0)).remove(0)["bill"][0]["parts"].take();
+    let cells = |line| Vec::from_iter(plan.exits(0).stdout.lines().nth(line).unwrap().trim().split("  "));
+    let [head, row] =
+        [1, 2].map(|line| cells(line).into_iter().map(str::trim).filter(|cell| !cell.is_empty()));
+    let row = Vec::from_iter(head.zip(row));
+    for part in ["data", "commits", "subscriptions", "retention", "storage"] {
+        plan.check(row.contains(&(part, &format!("{:.0}", parts[part].as_f64().unwrap()))), part);
+    }
+    plan.check(plan.stdout.matches("rate/s").count() == 2, "more tables than the bill and the answer");
 }
 
 #[test]
 fn a_range_whose_ends_read_the_same_is_one_figure() {
     let plan = s3mq("plan --rate 100 --prices own-machines=4x0.35").run();
-    plan.exits(0).check(
-        plan.stdout.contains(" 1022.00\n") && plan.stdout.contains(", $0.00 for requests"),
-        "the costs",
-    );
+    plan.exits(0)
+        .check(plan.stdout.contains(" 1022\n") && plan.stdout.contains(", $0.00 for requests"), "the costs");
 }
 
 #[test]

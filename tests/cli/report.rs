@@ -94,8 +94,8 @@ fn the_prices_are_those_of_the_store_and_of_its_encryption() {
     // Only a sustained rate has a cost.
     let bench = &format!("bench {EARLY}");
     run(&directory, &[], bench, "on S3 Express One Zone");
-    run(&directory, &[], "plan", "would cost on S3 Express One Zone");
-    run(&directory, &[], "plan --prices s3-standard", "would cost on S3 Standard");
+    run(&directory, &[], "plan", "a month on S3 Express One Zone");
+    run(&directory, &[], "plan --prices s3-standard", "a month on S3 Standard");
 
     let kms = [("AWS_SERVER_SIDE_ENCRYPTION", "aws:kms"), ("AWS_SSE_BUCKET_KEY_ENABLED", "true")];
     run(&plain, &kms[..1], bench, "is for calls to KMS");

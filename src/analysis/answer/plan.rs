@@ -38,10 +38,16 @@ impl Plan {
             self.prices,
             latency(0.99 * commit_seconds)
         );
+        let requests = |plan: &RatePlan| {
+            let [least, most] = plan.per_second.map(|load| load.requests());
+            format!("{least:.0}-{:.0}", most.ceil())
+        };
         let row = |plan: &RatePlan| {
             let estimate = || format!("{} + machines (estimate)", dollars(plan.kafka.usd_per_month()));
             let cells = [
                 ("rate/s", plan.rate.grouped()),
+                ("requests/s", requests(plan)),
+                ("objects", (plan.stored + plan.checkpoints).count()),
                 ("stored", (plan.stored + plan.checkpoints).size()),
                 ("a month", usd(plan)),
                 ("on Kafka", self.broker_usd.map_or_else(estimate, dollars)),
