@@ -1,10 +1,11 @@
 //! What went wrong in a rate and what held it up, a clause each.
 
+use s3mq_queue::WaitReason;
 use s3mq_queue::storage::advice_on_slow_gets;
 
 use super::blame::has_enough_to_advise;
 use crate::measure::Stage;
-use crate::model::events::{ConsumerSummary, SubscriptionSummary};
+use crate::model::events::ConsumerSummary;
 use crate::model::result::StepReport;
 use crate::model::units::grouped;
 
@@ -16,6 +17,7 @@ pub(crate) fn notes(step: &StepReport) -> Vec<String> {
     }));
     notes.extend(counted(step.unsent, "messages were planned and not sent"));
     notes.extend(losses(step).chain(step.kafka_limits.quota()).chain(obstacles(step)));
+    notes.extend(of_each_group(step, |consumer| Vec::from_iter(waiting(consumer, true))));
     notes
 }
 
@@ -43,10 +45,7 @@ pub(super) fn obstacles(step: &StepReport) -> impl Iterator<Item = String> {
     let of_consumers = of_each_group(step, |consumer| {
         let early =
             counted(consumer.negative_latencies, "messages seem to have come before they were due (clock)");
-        early
-            .into_iter()
-            .chain(consumer.subscription.as_ref().and_then(SubscriptionSummary::diagnosis))
-            .collect()
+        early.into_iter().chain(waiting(consumer, false)).collect()
     });
     let p50_us = |stage| step.consumer.stages.iter().find(|row| row.stage == stage).map(|row| row.p50_us);
     let fetched_and_stored =
@@ -54,6 +53,12 @@ pub(super) fn obstacles(step: &StepReport) -> impl Iterator<Item = String> {
     let slow_gets =
         fetched_and_stored.and_then(|(get, put)| advice_on_slow_gets(get, put)).map(str::to_owned);
     stalls(step).into_iter().chain(throttling(step)).chain(of_consumers).chain(slow_gets)
+}
+
+/// What a subscription's consumers waited for most, if they were `idle` or if they weren't. Being idle is no obstacle.
+fn waiting(consumer: &ConsumerSummary, idle: bool) -> Option<String> {
+    let subscription = consumer.subscription.as_ref()?;
+    subscription.diagnosis().filter(|_| (subscription.longest_wait() == Some(WaitReason::Data)) == idle)
 }
 
 /// The notes on all consumers or, if there are several subscriptions, on those of each.

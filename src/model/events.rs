@@ -428,10 +428,14 @@ impl SubscriptionSummary {
     /// What consumers waited for most, in a sentence; `None` if they didn't wait.
     pub fn diagnosis(&self) -> Option<String> {
         let waited = &self.activity.waited_seconds;
-        let (reason, seconds) = waited.iter().max_by(|a, b| a.1.total_cmp(b.1))?;
-        let percent = 100.0 * seconds / waited.values().sum::<f64>();
-        (*seconds > 0.0)
-            .then(|| format!("{percent:.0} % of the waiting was because {}", explanation(*reason)))
+        let reason = self.longest_wait()?;
+        let percent = 100.0 * waited[&reason] / waited.values().sum::<f64>();
+        Some(format!("{percent:.0} % of the waiting was because {}", explanation(reason)))
+    }
+
+    pub(crate) fn longest_wait(&self) -> Option<WaitReason> {
+        let (reason, seconds) = self.activity.waited_seconds.iter().max_by(|a, b| a.1.total_cmp(b.1))?;
+        (*seconds > 0.0).then_some(*reason)
     }
 }
 

@@ -7,12 +7,14 @@ use crate::analysis::plan::Plan;
 use crate::analysis::{Comparison, Found, Kind, Question, RateResult, RunSet, Study, Sweep};
 use crate::compat::formats::upgrade;
 use crate::model::config::{CommitInterval, defaults};
+use crate::model::events::SubscriptionSummary;
 use crate::model::kafka::KafkaLimits;
 use crate::model::result::Outcome;
 use crate::model::store::StoreKind;
 use crate::model::tests::info_of;
 use crate::output::markdown;
 use crate::system::machine::MachineLoad;
+use s3mq_queue::WaitReason;
 
 fn stored(directories: &[&str]) -> Study {
     let path = |directory| PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(directory);
@@ -195,6 +197,21 @@ fn a_miss_on_an_overloaded_machine_says_so() {
         assert_eq!(text.contains("Other programs overloaded this machine"), is_said, "{text}");
         // The commit interval takes its time on any machine.
         assert_eq!(text.contains("waiting for the next commit"), limit == "p99<50ms", "{text}");
+    }
+}
+
+#[test]
+fn waiting_for_messages_is_no_remark() {
+    for (reason, is_remark) in [(WaitReason::Data, false), (WaitReason::Permits, true)] {
+        let sweep = changed(&reference().sweeps[0], "", |rate| {
+            let mut summary = SubscriptionSummary { activity: Default::default(), permits: Vec::new() };
+            summary.activity.waited_seconds.insert(reason, 9.0);
+            rate.result.consumer.subscription = Some(summary);
+        });
+        let study = Study { kind: Kind::Sweep, sweeps: vec![sweep], is_partial: false };
+        let answer = study.answer().unwrap();
+        assert_eq!(within_limits(&answer).contains("of the waiting"), is_remark, "{answer}");
+        assert!(markdown::of_study(&study, &answer).contains("100 % of the waiting"));
     }
 }
 
