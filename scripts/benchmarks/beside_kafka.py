@@ -46,7 +46,7 @@ def keep(run: Run, results: Path, name: str) -> None:
 
 def row(directory: Path, side: str) -> Json:
     result = read_result(directory / side, RATE)
-    verdict = f"{result['verdict']['outcome']}{' (harness-bound)' if result['verdict']['harness_bound'] else ''}"
+    verdict = f"{result['verdict']['outcome']}{' (slow client)' if result['verdict']['harness_bound'] else ''}"
     return {"side": SIDES[side], "rate": RATE, **latency(result), "verdict": verdict}
 
 

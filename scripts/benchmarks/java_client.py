@@ -62,12 +62,12 @@ def cells(row: Json) -> Iterator[object]:
         for side in ("s3mq", "java")
     )
     is_bound = any(turn["s3mq"]["harness_bound"] for turn in row["turns"])
-    yield " / ".join(map(ms, ours)) + (", harness-bound" if is_bound else "")
+    yield " / ".join(map(ms, ours)) + (", slow client" if is_bound else "")
     yield " / ".join(map(ms, theirs))
     ratios = [our / their for our, their in zip(ours, theirs, strict=True)]
     yield " / ".join(f"{ratio:.2f}" for ratio in ratios)
     is_near = (row["delay_ms"], row["partitions"], row["rate"]) in NEAR
-    yield goal(f"at most {MAX_RATIO}", max(ratios) <= MAX_RATIO) if is_near else goal("harness-bound", is_bound)
+    yield goal(f"at most {MAX_RATIO}", max(ratios) <= MAX_RATIO) if is_near else goal("slow client", is_bound)
 
 
 def render(document: Json) -> list[str]:

@@ -192,7 +192,7 @@ impl Evidence<'_> {
             if late_us > LATE_PACER_US && summary.held_up_seconds < 0.01 * summary.sending_seconds {
                 let late_ms = late_us as f64 / 1e3;
                 bounds.push(format!(
-                    "the pacer of the {name} was {late_ms:.1} ms late (p99) on its own account"
+                    "the {name} sent {late_ms:.1} ms late (p99), without waiting for the store"
                 ));
             }
         }
@@ -402,7 +402,7 @@ mod tests {
         assert_eq!(run.verdict().to_string(), "sustained");
         run.other_consumers[0]["ended"] = json!("interrupted");
         let verdict = run.verdict();
-        assert_eq!(verdict.to_string(), "collapsed (harness-bound)");
+        assert_eq!(verdict.to_string(), "collapsed (slow client)");
         assert_eq!(
             verdict.reasons,
             [
@@ -420,7 +420,7 @@ mod tests {
         assert_eq!(run.verdict().to_string(), "sustained");
         run.consumer["resources"]["throttled_share"] = json!(0.97);
         let verdict = run.verdict();
-        assert_eq!(verdict.to_string(), "sustained (harness-bound)");
+        assert_eq!(verdict.to_string(), "sustained (slow client)");
         let said = "the consumer was throttled in 97 % of the periods of its quota of 0.10 processors";
         assert_eq!(verdict.reasons, [said]);
     }
@@ -431,11 +431,11 @@ mod tests {
         busy.consumer["resources"]["cpu_seconds"] = json!(19.0);
         assert!(!busy.verdict().harness_bound);
         busy.trend = GROWING;
-        assert_eq!(busy.verdict().to_string(), "degrading (harness-bound)");
+        assert_eq!(busy.verdict().to_string(), "degrading (slow client)");
 
         let mut stood_still = Run::well();
         stood_still.bench_pause_seconds = 12.0;
-        assert_eq!(stood_still.verdict().to_string(), "sustained (harness-bound)");
+        assert_eq!(stood_still.verdict().to_string(), "sustained (slow client)");
         stood_still.collapse();
         let verdict = stood_still.verdict();
         assert!(
@@ -445,10 +445,10 @@ mod tests {
 
         let mut stopped = Run::well();
         stopped.consumer["resources"]["longest_pause_seconds"] = json!(5.0);
-        assert_eq!(stopped.verdict().to_string(), "sustained (harness-bound)");
+        assert_eq!(stopped.verdict().to_string(), "sustained (slow client)");
         stopped.collapse();
         let verdict = stopped.verdict();
-        assert_eq!(verdict.to_string(), "collapsed (harness-bound)");
+        assert_eq!(verdict.to_string(), "collapsed (slow client)");
         assert!(
             verdict.reasons.iter().any(|reason| reason == "the consumer stood still for 5.0 s"),
             "{verdict:?}"

@@ -94,7 +94,7 @@ pub struct Verdict {
 
 impl std::fmt::Display for Verdict {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let mark = if self.harness_bound { " (harness-bound)" } else { "" };
+        let mark = if self.harness_bound { " (slow client)" } else { "" };
         write!(f, "{}{mark}", <&str>::from(self.outcome))
     }
 }

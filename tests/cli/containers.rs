@@ -157,7 +157,7 @@ fn a_quota_that_runs_out_in_a_control_group_is_said() {
     let enter = format!("echo $$ > {}/cgroup.procs && exec \"$0\" \"$@\"", group.directory.display());
     let command = "bench --rate 1M --seconds-to-stream 5 --autocommit-duration-ms 50 --quiet";
     let finished = by(&["sh", "-c", &enter, S3MQ], command).env("PATH", "/usr/bin:/bin").run();
-    finished.exits(0).check(finished.stdout.contains("harness-bound"), "the verdict");
+    finished.exits(0).check(finished.stdout.contains("slow client"), "the verdict");
     let result: Value = serde_json::from_str(&finished.read("benchmark-results/1000000.json")).unwrap();
     let consumer = &result["result"]["consumer"]["resources"];
     finished

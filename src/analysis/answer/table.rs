@@ -86,7 +86,7 @@ fn verdict_cell(step: &StepReport, question: &Question) -> String {
     };
     match (step.producer.interrupted, step.verdict.harness_bound) {
         (true, _) => format!("{word} (partial, {:.0} s)", step.producer.sending_seconds),
-        (false, true) => format!("{word} (harness-bound)"),
+        (false, true) => format!("{word} (slow client)"),
         (false, false) => word.to_owned(),
     }
 }

@@ -93,7 +93,7 @@ fn figures(side: &Side, index: usize, step: &StepReport) -> Vec<KeyFigure> {
         format!("{}/s is {}", next.rate.grouped(), next.verdict)
     });
     let highest = highest.map_or("none".to_owned(), |step| format!("{}/s", step.rate.grouped()));
-    let mark = if step.verdict.harness_bound { "; harness-bound" } else { "" };
+    let mark = if step.verdict.harness_bound { "; slow client" } else { "" };
     let footprint = (is_sustained(step) && step.has_store()).then(|| KeyFigure::footprint(step, question));
     let figures = [
         KeyFigure::latency(step, question)
