@@ -39,8 +39,15 @@ impl<'a> Side<'a> {
             Decision::Met if lower.any(|lower| self.question.decision(lower) == Decision::Undecided) => {
                 Decision::Undecided
             }
+            _ if self.is_inconclusive(step) => Decision::Undecided,
             decision => decision,
         }
+    }
+
+    /// Whether a rate fell behind, and s3mq, its machine or a quota may be why.
+    pub(super) fn is_inconclusive(&self, step: &StepReport) -> bool {
+        matches!(step.verdict.outcome, Outcome::Degrading | Outcome::Collapsed)
+            && self.question.is_held_back(step)
     }
 
     /// Whether every committed message came, once and in order.

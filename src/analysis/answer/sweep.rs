@@ -93,7 +93,7 @@ impl Side<'_> {
         let (question, [met, failed]) = (self.question, self.met());
         let step = met.or(failed)?;
         let beyond = match met.and(failed) {
-            Some(next) if question.decision(next) == Decision::Undecided => {
+            Some(next) if self.decision(next) == Decision::Undecided => {
                 format!(", while {} is undecided", next.rate.grouped())
             }
             Some(next) if question.limits(step).is_empty() => format!(", but not {}", next.rate.grouped()),
@@ -104,15 +104,24 @@ impl Side<'_> {
         Some(self.claim(step) + &beyond)
     }
 
-    /// How a rate did, as a clause. Whether it is sustained always agrees with the rate's verdict.
+    /// How a rate did, as a clause. It never contradicts the rate's verdict.
     pub(super) fn claim(&self, step: &StepReport) -> String {
         let (question, rate) = (self.question, step.rate.grouped());
+        if self.is_inconclusive(step) {
+            return format!(
+                "this run doesn't show whether {} sustains {rate} messages/s",
+                question.name(step)
+            );
+        }
         let so_far = if self.decision(step) == Decision::Undecided { " so far" } else { "" };
         let missed = question.objective.iter().find_map(|limit| Some((limit, limit.failure(step)?)));
         let did = match missed {
             _ if step.verdict.outcome != Outcome::Sustained => format!("doesn't sustain {rate} messages/s"),
             Some((limit, _)) if limit.lacks_messages(step) => {
                 format!("has had too few messages for {limit:#} at {rate} messages/s")
+            }
+            Some((limit, why)) if step.verdict.harness_bound && limit.max_usd().is_none() => {
+                format!("misses {limit:#} at {rate} messages/s with a slow client ({why})")
             }
             Some((limit, why)) => format!("misses {limit:#} at {rate} messages/s ({why})"),
             None => goal(step, question),
@@ -187,6 +196,21 @@ mod tests {
         assert!(
             said(question, &[&high], &missed).starts_with("The store misses cost < $5 a month at 20,000")
         );
+    }
+
+    #[test]
+    fn a_miss_with_a_slow_client_is_not_blamed_on_the_store() {
+        let (plain, low) = (&Question::default(), step("1k", Outcome::Sustained));
+        for outcome in [Outcome::Degrading, Outcome::Collapsed] {
+            let mut slow = step("30k", outcome);
+            slow.verdict.harness_bound = true;
+            said(plain, &[&slow], &["Undecided: this run doesn't show whether the store sustains 30,000"]);
+            said(plain, &[&low, &slow], &["sustains 1,000 messages/s, while 30,000 is undecided."]);
+        }
+        let mut late = crate::analysis::fixtures::with_p99(200, 250, Some(300));
+        (late.verdict.harness_bound, late.verdict.reasons) = (true, vec!["it stood still".to_owned()]);
+        let question = Question { objective: vec!["p99<100ms".parse().unwrap()], ..Question::default() };
+        said(&question, &[&late], &["misses p99 < 100 ms", "with a slow client (", "it stood still"]);
     }
 
     #[test]
