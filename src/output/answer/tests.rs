@@ -6,6 +6,7 @@ use super::*;
 use crate::analysis::plan::Plan;
 use crate::analysis::{Comparison, Found, Kind, Question, RateResult, RunSet, Study, Sweep};
 use crate::compat::formats::upgrade;
+use crate::measure::Stage;
 use crate::model::config::{CommitInterval, defaults};
 use crate::model::events::SubscriptionSummary;
 use crate::model::kafka::KafkaLimits;
@@ -197,6 +198,27 @@ fn a_miss_on_an_overloaded_machine_says_so() {
         assert_eq!(text.contains("Other programs overloaded this machine"), is_said, "{text}");
         // The commit interval takes its time on any machine.
         assert_eq!(text.contains("waiting for the next commit"), limit == "p99<50ms", "{text}");
+    }
+}
+
+#[test]
+fn an_overloaded_machine_leaves_the_blame_of_a_stage_to_the_report() {
+    for is_overloaded in [false, true] {
+        let mut sweep = changed(&reference().sweeps[0], "", |rate| {
+            rate.run.objective = vec!["p99<50ms".to_owned()];
+            rate.result.round_trips_us = Some(5_000);
+            let mut stages = rate.result.consumer.stages.iter_mut();
+            stages.find(|row| row.stage == Stage::Fetched).unwrap().mean_us = 900_000.0;
+            if is_overloaded {
+                overload(rate);
+            }
+        });
+        sweep.rates.truncate(1);
+        let answer = Study { kind: Kind::Sweep, sweeps: vec![sweep], is_partial: false }.answer().unwrap();
+        let Sentences { remarks, further, .. } = answer.sentences();
+        let blames =
+            [remarks, further].map(|said| said.concat().contains("fetching the data file takes 900 ms"));
+        assert_eq!(blames, [!is_overloaded, is_overloaded], "{answer}");
     }
 }
 
