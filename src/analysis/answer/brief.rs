@@ -27,10 +27,14 @@ impl Answer {
     pub(crate) fn sentences(&self) -> Sentences {
         let findings = self.merged_findings();
         // Of several on one topic, the first is about what the verdict is about. But each side's limit is said.
+        let topic = |finding: &Finding| match finding.topic() {
+            Topic::KafkaDelay => Topic::KafkaLimit,
+            topic => topic,
+        };
         let leading = |weight| {
             let mut leading = Vec::from_iter(findings.iter().filter(|finding| finding.weight == weight));
             leading.dedup_by(|a, b| {
-                a.topic() == b.topic() && (a.topic() != Topic::Harness || a.subjects == b.subjects)
+                topic(a) == topic(b) && (topic(a) != Topic::Harness || a.subjects == b.subjects)
             });
             leading
         };

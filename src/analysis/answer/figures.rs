@@ -2,9 +2,10 @@
 
 use std::fmt;
 
+use super::Side;
 use crate::analysis::doubt::interval;
-use crate::analysis::figure::{Figure, latency};
-use crate::analysis::{CatchUp, Question};
+use crate::analysis::figure::{Figure, dollars, latency};
+use crate::analysis::{CatchUp, Footprint, Question, Stored};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::grouped;
 
@@ -16,7 +17,7 @@ pub(crate) struct KeyFigure {
     pub(crate) note: String,
     /// The costs of the store and of the broker with their names, to be drawn beside each other.
     pub(crate) bars: Option<[(&'static str, f64); 2]>,
-    /// Whether it is of the store (0) or of Kafka (1), if both ran.
+    /// The index of its side, if there are several.
     pub(crate) side: Option<usize>,
 }
 
@@ -26,7 +27,7 @@ impl KeyFigure {
     }
 
     /// The p99, or the highest latency of too few messages. `None` for a collapsed rate, which lacks its slow messages.
-    pub(super) fn latency(step: &StepReport, question: &Question) -> Option<Self> {
+    fn latency(step: &StepReport, question: &Question) -> Option<Self> {
         let summary =
             step.consumer.latency.as_ref().filter(|_| step.verdict.outcome != Outcome::Collapsed)?;
         let [p50, p99, max] =
@@ -68,33 +69,93 @@ impl KeyFigure {
     }
 
     /// How many times as fast as the producers a consumer read after its pause; `None` without one.
-    pub(super) fn catch_up(step: &StepReport) -> Option<Self> {
+    fn catch_up(step: &StepReport) -> Option<Self> {
         let (catch_up, pause) = (CatchUp::of(step)?, step.consumer.pause?);
+        let pause = format!("a pause of {:.0} s", pause.seconds);
         let note = match catch_up.is_full_speed {
-            true => format!("the producers' rate, after a pause of {:.0} s", pause.seconds),
-            false => format!(
-                "the producers' rate; a pause of {:.0} s is too short to reach full speed",
-                pause.seconds
-            ),
+            true => format!("the producers' rate, after {pause}"),
+            false => format!("the producers' rate; {pause} is too short to reach full speed"),
         };
         Some(Self::new("catching up", catch_up.to_string(), note))
     }
 
-    /// The figures of a rate. One that isn't sustained has no steady state, and so no footprint or cost.
-    pub(super) fn all(step: &StepReport, question: &Question) -> Vec<Self> {
+    /// The requests at the rate that ran, and what the store holds.
+    fn footprint(step: &StepReport, question: &Question) -> [Self; 2] {
+        let Footprint { load, stored } = Footprint::new(step, &question.deployment);
+        let kinds = format!("{:.1} PUT, {:.1} GET, {:.1} LIST", load.puts, load.gets, load.lists);
+        let (when, average) = (Stored::when(question.retention_seconds), question.on_average(step));
+        let copies = if question.store.kind.is_own() { "; parity or replicas come on top" } else { "" };
+        let objects = format!("{} objects, {when}{average}{copies}", stored.count());
+        [
+            Self::new("requests a second", format!("{:.1}", load.requests()), kinds),
+            Self::new("stored", stored.size(), objects),
+        ]
+    }
+
+    /// What a store costs, beside the price of a broker if there is one.
+    fn store_cost(step: &StepReport, question: &Question, broker_usd: Option<f64>) -> Self {
+        let name = if question.is_billed { "cost a month" } else { "would cost a month" };
+        let mut note = format!("on {}{}", question.prices, question.on_average(step));
+        if !step.has_steady_state() {
+            note += ", with the run's start and end";
+        }
+        if step.cost.requests_usd_per_month > 0.0 {
+            let storage = step.bill.map_or(step.cost.storage_usd_per_month, |bill| bill.parts.storage);
+            let requests = step.total_usd() - storage - step.cost.machines_usd_per_month;
+            note += &format!("; {} for requests", dollars(requests));
+            if question.retention_seconds.is_some() && step.retention.is_empty() && step.bill.is_none() {
+                note += ", without those of retention";
+            }
+            if !question.is_billed && step.consumer.discovery.as_ref().is_some_and(|found| found.notified > 0)
+            {
+                note += ", without the polls that notifications saved";
+            }
+            note.extend(step.bill.map(|bill| format!("; floor {}", dollars(bill.floor.total()))));
+        }
+        note.extend(question.other_region.iter().map(|region| format!("; {region} has prices of its own")));
+        note.extend(broker_usd.map(|usd| format!("; the broker costs {}", dollars(usd))));
+        let bars = broker_usd.map(|usd| [(question.label(step), step.total_usd()), ("broker", usd)]);
+        Self { bars, ..Self::new(name, dollars(step.total_usd()), note) }
+    }
+
+    /// What the topic would cost on Kafka; `None` if a price was given.
+    fn estimate(name: &str, step: &StepReport, question: &Question) -> Option<Self> {
+        let cost = question.kafka_estimate(step)?;
+        let value = format!("{} + machines", dollars(cost.usd_per_month()));
+        Some(Self::new(name, value, cost.parts() + &question.on_average(step)))
+    }
+
+    /// The figures of a rate. One that isn't sustained has no steady state, and so no footprint or cost. A store is
+    /// `beside_kafka` if that ran too, and has its own figures.
+    pub(super) fn all(step: &StepReport, question: &Question, beside_kafka: bool) -> Vec<Self> {
         let mut figures = Vec::from_iter(Self::latency(step, question));
         figures.extend(Self::limited(step, question).chain(Self::catch_up(step)));
         if step.verdict.outcome != Outcome::Sustained {
             let note = format!("of {}; {} lost", grouped(step.to_receive()), grouped(step.consumer.lost()));
             figures.push(Self::new("messages received", grouped(step.consumer.received), note));
-            return figures;
-        }
-        if step.has_store() {
+        } else if step.has_store() {
             figures.extend(Self::footprint(step, question));
+            figures.push(Self::store_cost(step, question, question.broker_usd.filter(|_| !beside_kafka)));
+            figures.extend(Self::estimate("on Kafka, estimated", step, question).filter(|_| !beside_kafka));
+        } else {
+            let (usd, how) =
+                question.broker_usd.map_or(("unknown".to_owned(), "give"), |usd| (dollars(usd), "from"));
+            let given = Self::new("cost a month", usd, format!("{how} --broker-cost-per-month"));
+            figures.push(Self::estimate("cost a month, estimated", step, question).unwrap_or(given));
         }
-        figures.push(Self::cost_beside_broker(step, question));
-        figures.extend(Self::estimate("on Kafka, estimated", step, question).filter(|_| step.has_store()));
         figures
+    }
+
+    /// The same for each of several sides, under its name.
+    pub(super) fn by_side(sides: &[(&Side, &StepReport)], beside_kafka: bool) -> Vec<Self> {
+        let figures = sides.iter().enumerate().flat_map(|(index, (side, step))| {
+            Self::all(step, side.question, beside_kafka).into_iter().map(move |figure| Self {
+                name: format!("{}: {}", side.name.as_deref().unwrap_or_default(), figure.name),
+                side: Some(index),
+                ..figure
+            })
+        });
+        figures.collect()
     }
 }
 

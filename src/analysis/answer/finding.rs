@@ -2,105 +2,136 @@
 
 use std::fmt;
 
-use strum::EnumDiscriminants;
+use strum::{Display, EnumDiscriminants, EnumMessage};
 
 use super::money::Costs;
 use super::sentence;
 use crate::analysis::blame::Blame;
 use crate::analysis::doubt::Doubt;
-use crate::analysis::figure::dollars;
 use crate::analysis::{Assertion, Saving};
-use crate::model::kafka::KafkaLimits;
-use crate::model::units::Rate;
 
-/// In the order of what they change for the reader. Texts in them are worded where they were found, such as the reasons
-/// that results have.
-#[derive(Clone, Debug, PartialEq, EnumDiscriminants)]
+/// In the order of what they change for the reader, each as a clause. A caveat may begin with a `message`, its gist, to which
+/// a crowded answer cuts it. Figures are held as they are shown, so that findings that read the same are equal.
+#[derive(Clone, Debug, PartialEq, Display, EnumDiscriminants, EnumMessage)]
 #[strum_discriminants(name(Topic), derive(PartialOrd, Ord), vis(pub(super)))]
 pub(super) enum Kind {
     // Caveats, which are always said.
+    #[strum(transparent)]
     Loss(String),
+    #[strum(message = "the run is too short", to_string = " {0}")]
     Doubt(Doubt),
-    /// The share of the processor time that other programs took. A local store or broker is one of them.
-    BusyMachine {
-        share: f64,
-        may_be_the_server: bool,
-    },
+    #[strum(
+        message = "other programs overloaded this machine",
+        to_string = "{including}, taking {percent:.0} % of its CPU; repeat the run"
+    )]
+    BusyMachine { percent: f64, including: &'static str },
+    #[strum(message = "this machine may be the limit", to_string = ": {0}")]
     Harness(String),
-    /// With whether it may explain a miss.
-    KafkaLimit(KafkaLimits, bool),
+    #[strum(message = "the cluster may not be the limit", to_string = ": {0}")]
+    KafkaLimit(String),
+    #[strum(message = "not all of the latency is the cluster's", to_string = ": {0}")]
+    KafkaDelay(String),
+    #[strum(message = "this is a simulation", to_string = ": the embedded store with modelled times")]
     Simulation,
+    #[strum(
+        message = "this is a test server",
+        to_string = ": the figures are those of this machine, not of S3 or MinIO"
+    )]
     TestServer,
+    #[strum(to_string = "faults were injected")]
     Faults,
+    #[strum(to_string = "this is a calculation; `s3mq bench` measures it")]
     Calculation,
 
     // Remarks.
+    #[strum(transparent)]
     Failure(String),
+    #[strum(to_string = "{0:#} {1}")]
     Reach(Assertion, Reach),
-    MayBeCheaper {
-        interval: String,
-        is_too_short: bool,
-    },
-    AtLeast(Open),
+    #[strum(to_string = "{0} may be cheaper, but its run was too short for a steady cost; raise --duration")]
+    MayBeCheaper(String),
+    #[strum(to_string = "{0} is cheaper, and may meet the objective in a longer run")]
+    CheaperUndecided(String),
+    /// Why a capacity is only a lower bound.
+    #[strum(to_string = "it may be higher: {0}")]
+    AtLeast(&'static str),
+    #[strum(to_string = "no longer run has confirmed it")]
     Unconfirmed,
-    HigherRatePasses(Rate),
+    #[strum(to_string = "however, {0} messages/s pass")]
+    HigherRatePasses(String),
+    #[strum(transparent)]
     Obstacle(String),
+    #[strum(transparent)]
     Costs(Costs),
+    #[strum(transparent)]
     Saving(Saving),
+    #[strum(transparent)]
     CompressesTooWell(String),
+    #[strum(
+        to_string = "only the client of {0} compresses: see --data-compression and --kafka-config compression.type"
+    )]
     OneSideCompresses(&'static str),
+    #[strum(transparent)]
     Blame(Blame),
-    Durability {
-        store: &'static str,
-        kafka: String,
-        differs: bool,
-    },
+    #[strum(to_string = "{heading}: {store} acknowledges what is stored and committed; Kafka has {kafka}")]
+    Durability { heading: &'static str, store: &'static str, kafka: String },
+    #[strum(to_string = "`s3mq tune` tries other commit intervals")]
     TryTune,
+    #[strum(transparent)]
     Comparison(String),
+    #[strum(to_string = "single runs vary: `s3mq compare` tests a difference, from five runs a side")]
     SingleRuns,
-    Kms(f64),
+    #[strum(
+        to_string = "of the cost, {0} is for calls to KMS. With aws:kms, AWS_SSE_BUCKET_KEY_ENABLED=true saves most of \
+                         them; aws:kms:dsse can't have a bucket key"
+    )]
+    Kms(String),
+    #[strum(
+        to_string = "latency didn't count, since no objective was given: add one, such as --slo 'p99<1s'"
+    )]
     NoObjective,
 
     // Details, which are left to the report.
-    Confirmed {
-        seconds: f64,
-    },
+    #[strum(to_string = "a run of {0:.0} s has confirmed it")]
+    Confirmed(f64),
+    #[strum(transparent)]
     Verdict(String),
+    #[strum(to_string = "the figures are those of the worst run, {0}")]
     WorstRun(String),
-    Figures {
-        rate: Rate,
-        interval: String,
-    },
-    Noise {
-        percentile: f64,
-        intervals: [String; 2],
-    },
-    Dominated {
-        by: String,
-    },
-    BelowAverage(Rate),
-    OtherPace(Rate),
+    #[strum(to_string = "the figures are those of {rate} messages/s and a commit interval of {interval}")]
+    Figures { rate: String, interval: String },
+    #[strum(to_string = "in p{0}, {1} and {2} may differ only by noise: their confidence intervals overlap")]
+    Noise(f64, String, String),
+    #[strum(to_string = "{0} is both faster and cheaper")]
+    DominatedBy(String),
+    #[strum(
+        to_string = "this rate is below --average-rate {0}, so storage and cost are those of the rate itself"
+    )]
+    BelowAverage(String),
+    #[strum(
+        to_string = "the average rate commits at another pace, so its requests are a rough estimate: a bench at {0} \
+                         messages/s measures them"
+    )]
+    OtherPace(String),
+    #[strum(to_string = "durability: {0}")]
     KafkaDurability(String),
+    #[strum(transparent)]
     Assumptions(String),
 }
 
 /// What a plan can tell of a limit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display)]
 pub(super) enum Reach {
+    #[strum(to_string = "is out of reach")]
     TooDear,
+    #[strum(to_string = "leaves the store too little time at this commit interval; `s3mq tune` finds one")]
     TooSlow,
+    #[strum(to_string = "depends on how often consumers poll")]
     DependsOnPolls,
+    #[strum(to_string = "takes a bench to judge")]
     Unknown,
+    #[strum(to_string = "is within reach")]
     Within,
-}
-
-/// Why a capacity may be higher than what was found.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Open {
-    Ended,
-    Untried,
-    Client,
-    Machine,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -141,134 +172,15 @@ impl Finding {
 /// A sentence; with `{:#}`, only its gist.
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (mut clause, rest) = self.kind.words();
-        clause += if f.alternate() { "" } else { &rest };
+        let clause = match self.kind.get_message() {
+            Some(gist) if f.alternate() => gist.to_owned(),
+            gist => format!("{}{}", gist.unwrap_or_default(), self.kind),
+        };
+        let clause = clause.trim_end_matches('.');
         match &self.subjects[..] {
-            [] => f.write_str(&sentence(&clause)),
+            [] => f.write_str(&sentence(clause)),
             [first, _, _, ..] => write!(f, "{first} and {} more: {clause}.", self.subjects.len() - 1),
             few => write!(f, "{}: {clause}.", few.join(" and ")),
         }
-    }
-}
-
-impl Kind {
-    /// The gist as a clause, and its continuation. Only caveats are ever cut short.
-    fn words(&self) -> (String, String) {
-        let parted = |gist: &str, rest: String| (gist.to_owned(), rest);
-        let whole = match self {
-            Self::Doubt(doubt) => return parted("the run is too short", format!(" {doubt}")),
-            Self::BusyMachine { share, may_be_the_server } => {
-                let server = if *may_be_the_server { " (with any local server)" } else { "" };
-                let rest = format!("{server}, taking {:.0} % of its CPU; repeat the run", share * 100.0);
-                return parted("other programs overloaded this machine", rest);
-            }
-            Self::Harness(reason) => return parted("this machine may be the limit", format!(": {reason}")),
-            Self::KafkaLimit(limits, is_excuse) => {
-                let gist = match is_excuse {
-                    true => "the cluster may not be the limit",
-                    false => "not all of the latency is the cluster's",
-                };
-                return parted(gist, format!(": {}", limits.in_words().unwrap_or_default()));
-            }
-            Self::Simulation => {
-                return parted("this is a simulation", ": the embedded store with modelled times".to_owned());
-            }
-            Self::TestServer => {
-                let rest = ": the figures are those of this machine, not of S3 or MinIO";
-                return parted("this is a test server", rest.to_owned());
-            }
-            Self::Faults => "faults were injected".to_owned(),
-            Self::Calculation => "this is a calculation; `s3mq bench` measures it".to_owned(),
-            Self::Loss(text)
-            | Self::Failure(text)
-            | Self::Obstacle(text)
-            | Self::CompressesTooWell(text)
-            | Self::Comparison(text)
-            | Self::Verdict(text)
-            | Self::Assumptions(text) => text.trim_end_matches('.').to_owned(),
-            Self::Reach(limit, reach) => format!("{limit:#} {reach}"),
-            Self::MayBeCheaper { interval, is_too_short: true } => {
-                format!(
-                    "{interval} may be cheaper, but its run was too short for a steady cost; raise --duration"
-                )
-            }
-            Self::MayBeCheaper { interval, .. } => {
-                format!("{interval} is cheaper, and may meet the objective in a longer run")
-            }
-            Self::AtLeast(open) => format!("it may be higher: {open}"),
-            Self::Unconfirmed => "no longer run has confirmed it".to_owned(),
-            Self::HigherRatePasses(rate) => format!("however, {} messages/s pass", rate.grouped()),
-            Self::Costs(costs) => costs.to_string(),
-            Self::Saving(saving) => saving.to_string().trim_end_matches('.').to_owned(),
-            Self::OneSideCompresses(side) => format!(
-                "only the client of {side} compresses: see --data-compression and --kafka-config compression.type"
-            ),
-            Self::Blame(blame) => blame.to_string(),
-            Self::Durability { store, kafka, differs } => format!(
-                "durability{}: {store} acknowledges what is stored and committed; Kafka has {kafka}",
-                if *differs { " differs" } else { "" }
-            ),
-            Self::TryTune => "`s3mq tune` tries other commit intervals".to_owned(),
-            Self::SingleRuns => {
-                "single runs vary: `s3mq compare` tests a difference, from five runs a side".to_owned()
-            }
-            Self::Kms(usd) => format!(
-                "of the cost, {} is for calls to KMS. With aws:kms, AWS_SSE_BUCKET_KEY_ENABLED=true saves most of them; \
-                 aws:kms:dsse can't have a bucket key",
-                dollars(*usd)
-            ),
-            Self::NoObjective => {
-                "latency didn't count, since no objective was given: add one, such as --slo 'p99<1s'"
-                    .to_owned()
-            }
-            Self::Confirmed { seconds } => format!("a run of {seconds:.0} s has confirmed it"),
-            Self::WorstRun(name) => format!("the figures are those of the worst run, {name}"),
-            Self::Figures { rate, interval } => {
-                format!(
-                    "the figures are those of {} messages/s and a commit interval of {interval}",
-                    rate.grouped()
-                )
-            }
-            Self::Noise { percentile, intervals: [one, other] } => format!(
-                "in p{percentile}, {one} and {other} may differ only by noise: their confidence intervals overlap"
-            ),
-            Self::Dominated { by } => format!("{by} is both faster and cheaper"),
-            Self::BelowAverage(average) => format!(
-                "this rate is below --average-rate {}, so storage and cost are those of the rate itself",
-                average.grouped()
-            ),
-            Self::OtherPace(average) => format!(
-                "the average rate commits at another pace, so its requests are a rough estimate: a bench at {} \
-                 messages/s measures them",
-                average.grouped()
-            ),
-            Self::KafkaDurability(kafka) => format!("durability: {kafka}"),
-        };
-        (whole, String::new())
-    }
-}
-
-impl fmt::Display for Reach {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::TooDear => "is out of reach",
-            Self::TooSlow => {
-                "leaves the store too little time at this commit interval; `s3mq tune` finds one"
-            }
-            Self::DependsOnPolls => "depends on how often consumers poll",
-            Self::Unknown => "takes a bench to judge",
-            Self::Within => "is within reach",
-        })
-    }
-}
-
-impl fmt::Display for Open {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Ended => "the search ended before a higher rate was decided",
-            Self::Untried => "no higher rate was tried",
-            Self::Client => "beyond it, a quota or s3mq's client may be the limit",
-            Self::Machine => "beyond it, this machine may be the limit",
-        })
     }
 }

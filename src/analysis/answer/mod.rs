@@ -28,8 +28,6 @@ pub(crate) use tune::{cheapest, expense};
 pub(crate) struct Answer {
     /// `None` if the news is neither good nor bad.
     pub(crate) decision: Option<Decision>,
-    /// Whether the other side costs less, or may, so that good news isn't shown in green.
-    pub(crate) is_dearer: bool,
     /// The verdict, without its mark.
     pub(crate) headline: String,
     pub(crate) table: Table,
@@ -48,7 +46,6 @@ impl Answer {
     fn new(decision: Option<Decision>, verdict: &str, rate: Rate) -> Self {
         Self {
             decision,
-            is_dearer: false,
             headline: headline(decision, verdict),
             table: Table::default(),
             findings: Vec::new(),
@@ -68,8 +65,13 @@ impl Answer {
         }
     }
 
+    /// Whether the other side costs less, or may.
+    fn is_dearer(&self) -> bool {
+        self.findings.iter().any(|finding| matches!(&finding.kind, Kind::Costs(costs) if costs.is_dearer()))
+    }
+
     pub(crate) fn is_good(&self) -> bool {
-        self.decision == Some(Decision::Met) && !self.is_dearer
+        self.decision == Some(Decision::Met) && !self.is_dearer()
     }
 
     fn add(&mut self, kinds: impl IntoIterator<Item = Kind>) {
@@ -86,10 +88,7 @@ impl Answer {
         }
         if is_partial {
             self.headline.insert_str(0, "Partial, since the run ended early. ");
-            self.decision = self.decision.map(|decision| match decision {
-                Decision::Met => Decision::Undecided,
-                other => other,
-            });
+            self.decision = self.decision.min(Some(Decision::Undecided));
         }
         self
     }

@@ -1,83 +1,13 @@
-//! What a rate stores and costs, and which side is cheaper.
+//! Which side is cheaper, and what may distort a cost.
 
 use std::fmt;
 
-use super::KeyFigure;
 use super::finding::Kind;
 use crate::analysis::Traffic;
 use crate::analysis::figure::{dollars, rounded_usd};
-use crate::analysis::footprint::{Footprint, Stored};
 use crate::analysis::question::Question;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::store::StoreKind;
-
-impl KeyFigure {
-    /// The requests at the rate that ran, and what the store holds.
-    pub(super) fn footprint(step: &StepReport, question: &Question) -> [Self; 2] {
-        let Footprint { load, stored } = Footprint::new(step, &question.deployment);
-        let kinds = format!("{:.1} PUT, {:.1} GET, {:.1} LIST", load.puts, load.gets, load.lists);
-        let (when, average) = (Stored::when(question.retention_seconds), question.on_average(step));
-        let copies = if question.store.kind.is_own() { "; parity or replicas come on top" } else { "" };
-        [
-            Self::new("requests a second", format!("{:.1}", load.requests()), kinds),
-            Self::new(
-                "stored",
-                stored.size(),
-                format!("{} objects, {when}{average}{copies}", stored.count()),
-            ),
-        ]
-    }
-
-    /// The cost of the side that ran.
-    pub(super) fn cost(step: &StepReport, question: &Question) -> Self {
-        if !step.has_store() {
-            let (value, how) =
-                question.broker_usd.map_or(("unknown".to_owned(), "give"), |usd| (dollars(usd), "from"));
-            return Self::estimate("cost a month, estimated", step, question).unwrap_or_else(|| {
-                Self::new("cost a month", value, format!("{how} --broker-cost-per-month"))
-            });
-        }
-        let name = if question.is_billed { "cost a month" } else { "would cost a month" };
-        let mut note = format!("on {}{}", question.prices, question.on_average(step));
-        if !step.has_steady_state() {
-            note += ", with the run's start and end";
-        }
-        let requests = step.total_usd()
-            - step.bill.map_or(step.cost.storage_usd_per_month, |bill| bill.parts.storage)
-            - step.cost.machines_usd_per_month;
-        if step.cost.requests_usd_per_month > 0.0 {
-            note += &format!("; {} for requests", dollars(requests));
-            let is_notified = step.consumer.discovery.as_ref().is_some_and(|found| found.notified > 0);
-            let left_out = [
-                (question.retention_seconds.is_some() && step.retention.is_empty() && step.bill.is_none())
-                    .then_some("those of retention"),
-                (is_notified && !question.is_billed).then_some("the polls that notifications saved"),
-            ];
-            let left_out = Vec::from_iter(left_out.into_iter().flatten());
-            note.extend((!left_out.is_empty()).then(|| format!(", without {}", left_out.join(" and "))));
-        }
-        let floor =
-            step.bill.filter(|_| step.cost.requests_usd_per_month > 0.0).map(|bill| bill.floor.total());
-        note.extend(floor.map(|usd| format!("; floor {}", dollars(usd))));
-        note.extend(question.other_region.iter().map(|region| format!("; {region} has prices of its own")));
-        Self::new(name, dollars(step.total_usd()), note)
-    }
-
-    /// The same, beside the price of a broker if one was given.
-    pub(super) fn cost_beside_broker(step: &StepReport, question: &Question) -> Self {
-        let own = Self::cost(step, question);
-        let Some(broker) = question.broker_usd.filter(|_| step.has_store()) else { return own };
-        let bars = [(question.label(step), step.total_usd()), ("broker", broker)];
-        Self { note: format!("{}; the broker costs {}", own.note, dollars(broker)), bars: Some(bars), ..own }
-    }
-
-    /// What the topic would cost on Kafka; `None` if a price was given.
-    pub(super) fn estimate(name: &str, step: &StepReport, question: &Question) -> Option<Self> {
-        let cost = question.kafka_estimate(step)?;
-        let value = format!("{} + machines", dollars(cost.usd_per_month()));
-        Some(Self::new(name, value, cost.parts() + &question.on_average(step)))
-    }
-}
 
 /// The cost of a store against that of a broker, in dollars a month as they are shown.
 #[derive(Clone, Debug, PartialEq)]
@@ -130,23 +60,17 @@ impl fmt::Display for Costs {
         let Self { store, usd, broker_usd, .. } = self;
         let [own, other, by] = [*usd, *broker_usd, (usd - broker_usd).abs()].map(dollars);
         let costs = if self.is_billed { "costs" } else { "would cost" };
-        match self.broker {
-            Some(broker) if self.is_embedded => {
-                write!(f, "at {store} prices this would cost {own} a month; {broker} costs {other}")
-            }
-            None if self.is_embedded => {
-                write!(
-                    f,
-                    "at {store} prices this would cost {own} a month; Kafka an estimated {other} + machines"
-                )
-            }
-            Some(broker) if usd == broker_usd => write!(f, "{store} {costs} the same as {broker}"),
-            Some(broker) if self.is_dearer() => write!(f, "{store} {costs} {by} a month more than {broker}"),
-            Some(broker) => write!(f, "{store} {costs} {by} a month less than {broker}"),
-            None if self.is_dearer() => {
+        let test = format!("at {store} prices this would cost {own} a month");
+        match (self.broker, self.is_embedded, self.is_dearer()) {
+            (Some(broker), true, _) => write!(f, "{test}; {broker} costs {other}"),
+            (None, true, _) => write!(f, "{test}; Kafka an estimated {other} + machines"),
+            (Some(broker), ..) if usd == broker_usd => write!(f, "{store} {costs} the same as {broker}"),
+            (Some(broker), _, true) => write!(f, "{store} {costs} {by} a month more than {broker}"),
+            (Some(broker), _, false) => write!(f, "{store} {costs} {by} a month less than {broker}"),
+            (None, _, true) => {
                 write!(f, "Kafka costs less if this topic's share of its machines is under {by} a month")
             }
-            None => write!(
+            (None, _, false) => write!(
                 f,
                 "{store} {costs} {by} a month less than Kafka's estimate, even without its machines"
             ),
@@ -160,22 +84,27 @@ pub(super) fn provisos(step: &StepReport, question: &Question) -> Vec<Kind> {
         return Vec::new();
     }
     let deployment = &question.deployment;
-    let kms = deployment.kms_usd(&Traffic::billed(step, deployment), step.bill.is_some()).map(Kind::Kms);
+    let kms = deployment.kms_usd(&Traffic::billed(step, deployment), step.bill.is_some());
     let average = deployment.average_rate.and_then(|average| {
         // Irregular commits take more polls and conflicts. Without an interval, smaller files are committed more often.
         let files = |rate| deployment.steady_files_and_commits(rate)[0];
         let has_other_pace = question.interval_ms.is_none() || files(average) < 0.9 * files(step.rate);
         match step.rate < average {
-            true => Some(Kind::BelowAverage(average)),
+            true => Some(Kind::BelowAverage(average.grouped())),
             false => (step.has_store() && average < step.rate && has_other_pace)
-                .then_some(Kind::OtherPace(average)),
+                .then(|| Kind::OtherPace(average.grouped())),
         }
     });
     let assumptions = question.kafka_estimate(step).map(|_| Kind::Assumptions(question.topic.assumptions()));
-    [average, kms, question.flattered.clone().map(Kind::CompressesTooWell), assumptions]
-        .into_iter()
-        .flatten()
-        .collect()
+    [
+        average,
+        kms.map(dollars).map(Kind::Kms),
+        question.flattered.clone().map(Kind::CompressesTooWell),
+        assumptions,
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
 }
 
 #[cfg(test)]
@@ -202,7 +131,7 @@ mod tests {
         ] {
             let answer =
                 answer(&RunInfo { broker_usd_per_month, ..info_of("--retention 1d") }, &costing(usd));
-            assert!(answer.to_string().contains(words) && answer.is_dearer == is_dearer, "{answer}");
+            assert!(answer.to_string().contains(words) && answer.is_dearer() == is_dearer, "{answer}");
             assert_eq!(answer.to_string().contains("assumes 3 zones"), broker_usd_per_month.is_none());
         }
     }

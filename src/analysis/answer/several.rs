@@ -7,7 +7,7 @@ use super::{Answer, KeyFigure, Side, Table, headline};
 use crate::analysis::doubt::differ_by_noise;
 use crate::analysis::figure::Figure;
 use crate::analysis::{Comparison, Decision, Sweep};
-use crate::model::result::{Outcome, StepReport};
+use crate::model::result::StepReport;
 use crate::model::units::Rate;
 
 /// Single runs whose p99 differs by less than this factor are called alike.
@@ -59,18 +59,12 @@ impl Answer {
             let value = row.change().unwrap_or_else(|| row.after.clone());
             KeyFigure::new(format!("{} at {}/s", row.name(), rate.grouped()), value, note)
         });
+        let head =
+            [&format!("at {}/s", rate.grouped()), "before", "after", "change", "verdict"].map(str::to_owned);
         let table = rows().map(|row| {
-            let head = [
-                format!("at {}/s", rate.grouped()),
-                "before".into(),
-                "after".into(),
-                "change".into(),
-                "verdict".into(),
-            ];
             let change = row.change().unwrap_or_default();
-            head.into_iter()
-                .zip([row.name(), row.before.clone(), row.after.clone(), change, row.finding.to_string()])
-                .collect()
+            let cells = [row.name(), row.before.clone(), row.after.clone(), change, row.finding.to_string()];
+            head.iter().cloned().zip(cells).collect()
         });
         let decision =
             comparison.is_better().map(|is_better| if is_better { Decision::Met } else { Decision::Missed });
@@ -97,23 +91,15 @@ impl Answer {
             Some(rate) => format!("at {} messages/s, {}", rate.grouped(), leader(sweeps, rate)),
             None => "these sweeps have no rate in common".to_owned(),
         };
-        let shown = |side: &Side| {
-            let [met, failed] = side.met();
-            rate.or(met.or(failed).map(|step| step.rate))
-        };
-        let mut answer = Self::new(None, &verdict, shown(sides.first()?)?);
-        let mut costs = Vec::new();
-        for (sweep, side) in sweeps.iter().zip(sides) {
-            let (step, question) = (side.at(shown(side)?)?, side.question);
-            let named =
-                |figure: KeyFigure| KeyFigure { name: format!("{}: {}", sweep.name, figure.name), ..figure };
-            answer.figures.extend(KeyFigure::latency(step, question).map(named));
-            let is_sustained = step.verdict.outcome == Outcome::Sustained;
-            costs.extend(is_sustained.then(|| named(KeyFigure::cost_beside_broker(step, question))));
+        let shown =
+            sides.iter().map(|side| Some((side, rate.map_or(side.deciding(), |rate| side.at(rate))?)));
+        let shown = shown.collect::<Option<Vec<_>>>()?;
+        let mut answer = Self::new(None, &verdict, shown.first()?.1.rate);
+        for (side, step) in &shown {
             answer.findings.push(Finding::new(side.name.clone(), Kind::Verdict(side.verdict()?)));
             answer.findings.extend(side.findings(step, side.met()[1]));
         }
-        answer.figures.extend(costs);
+        answer.figures = KeyFigure::by_side(&shown, false);
         answer.measured = measured(sweeps, answer.rate);
         answer.add([Kind::SingleRuns]);
         Some(answer)

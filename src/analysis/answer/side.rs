@@ -22,14 +22,15 @@ impl<'a> Side<'a> {
         self.steps.iter().copied().find(|step| step.rate == rate)
     }
 
-    /// The highest rate up to which all pass, and the first that doesn't.
-    pub(super) fn limit(&self, passes: impl Fn(&StepReport) -> bool) -> [Option<&'a StepReport>; 2] {
-        let (passed, rest) = self.steps.split_at(self.steps.iter().take_while(|step| passes(step)).count());
-        [passed.last().copied(), rest.first().copied()]
+    /// The highest rate up to which all are sustained and meet the objective, and the first that doesn't.
+    pub(super) fn met(&self) -> [Option<&'a StepReport>; 2] {
+        let passed = self.steps.iter().take_while(|step| self.question.is_met(step)).count();
+        [self.steps[..passed].last().copied(), self.steps.get(passed).copied()]
     }
 
-    pub(super) fn met(&self) -> [Option<&'a StepReport>; 2] {
-        self.limit(|step| self.question.is_met(step))
+    /// The rate that its verdict is about.
+    pub(super) fn deciding(&self) -> Option<&'a StepReport> {
+        self.met().into_iter().flatten().next()
     }
 
     /// The decision on a rate, which rests on the lower ones too.
@@ -92,7 +93,7 @@ impl<'a> Side<'a> {
             .steps
             .iter()
             .find(|step| failed.is_some_and(|failed| step.rate > failed.rate) && question.is_met(step));
-        add(shown, Vec::from_iter(higher.map(|step| Kind::HigherRatePasses(step.rate))));
+        add(shown, Vec::from_iter(higher.map(|step| Kind::HigherRatePasses(step.rate.grouped()))));
         add(shown, store(question).chain(provisos(shown, question)).collect());
         findings
     }
@@ -144,8 +145,9 @@ fn limits(step: &StepReport, question: &Question) -> impl Iterator<Item = Kind> 
     let is_too_dear = step.verdict.outcome == Outcome::Sustained && question.is_too_dear(step);
     let load = step.machine_load.filter(|load| load.is_overloaded_by_others() && !question.is_met(step));
     let load = load.filter(|_| !is_too_dear);
-    let may_be_the_server = !step.has_store() || question.store.is_on_loopback;
-    let busy = load.map(|load| Kind::BusyMachine { share: load.others_share, may_be_the_server });
+    let including =
+        if !step.has_store() || question.store.is_on_loopback { " (with any local server)" } else { "" };
+    let busy = load.map(|load| Kind::BusyMachine { percent: 100.0 * load.others_share, including });
     // The reasons end with those of the machine, and then that of Kafka's client. Beside the client's, a failure's own
     // can't be told from the machine's.
     let of_client = usize::from(step.kafka_limits.held_back_ms > 0);
@@ -153,9 +155,8 @@ fn limits(step: &StepReport, question: &Question) -> impl Iterator<Item = Kind> 
         step.verdict.harness_bound && (of_client == 0 || step.verdict.outcome == Outcome::Sustained);
     let machine =
         step.verdict.reasons.iter().rev().nth(of_client).filter(|_| is_known).cloned().map(Kind::Harness);
-    let kafka = (!step.kafka_limits.is_empty())
-        .then(|| Kind::KafkaLimit(step.kafka_limits, question.is_excused(step)));
-    [busy, machine, kafka].into_iter().flatten()
+    let kafka = if question.is_excused(step) { Kind::KafkaLimit } else { Kind::KafkaDelay };
+    [busy, machine, step.kafka_limits.in_words().map(kafka)].into_iter().flatten()
 }
 
 /// Why a rate fails.

@@ -1,6 +1,6 @@
 //! The answers of one side: a sweep or a single rate, a search for the capacity, and a loss.
 
-use super::finding::{Finding, Kind, Open};
+use super::finding::{Finding, Kind};
 use super::money::Costs;
 use super::side::measured;
 use super::{Answer, KeyFigure, Side};
@@ -15,9 +15,8 @@ impl Answer {
         let question = side.question;
         let costs = Costs::new(step, question, ("the broker", step, question));
         let mut answer = Self {
-            is_dearer: costs.as_ref().is_some_and(Costs::is_dearer),
             findings: [side.findings(step, failed), side.blame(step, failed)].concat(),
-            figures: KeyFigure::all(step, question),
+            figures: KeyFigure::all(step, question, false),
             production: question.production(step),
             measured: measured(&[(step, question)]),
             ..Self::new(Some(side.decision(step)), verdict, step.rate)
@@ -33,8 +32,7 @@ impl Answer {
 
     /// The highest rate up to which all are sustained and meet the objective, and why the next one fails.
     pub(in crate::analysis) fn of_sweep(side: &Side) -> Option<Self> {
-        let [met, failed] = side.met();
-        Some(Self::about(side, met.or(failed)?, failed, &side.verdict()?))
+        Some(Self::about(side, side.deciding()?, side.met()[1], &side.verdict()?))
     }
 
     /// The answer if a rate was lossy, which outweighs all else.
@@ -59,10 +57,14 @@ impl Answer {
         };
         let missed = found.missed.and_then(|rate| side.at(rate));
         let open = match missed {
-            None if side.steps.iter().any(|step| step.rate > found.rate) => Some(Open::Ended),
-            None => Some(Open::Untried),
-            Some(step) if question.is_excused(step) => Some(Open::Client),
-            Some(step) => question.is_held_back(step).then_some(Open::Machine),
+            None if side.steps.iter().any(|step| step.rate > found.rate) => {
+                Some("the search ended before a higher rate was decided")
+            }
+            None => Some("no higher rate was tried"),
+            Some(step) if question.is_excused(step) => {
+                Some("beyond it, a quota or s3mq's client may be the limit")
+            }
+            Some(step) => question.is_held_back(step).then_some("beyond it, this machine may be the limit"),
         };
         let verdict = format!(
             "the capacity of {} is {}{} messages/s{}",
@@ -75,7 +77,7 @@ impl Answer {
         let steps = side.steps.iter().copied().filter(|other| other.rate >= step.rate).collect();
         let mut answer = Self::about(&Side { name: None, steps, question }, step, missed, &verdict);
         let seconds = step.producer.sending_seconds;
-        answer.add([if found.is_confirmed { Kind::Confirmed { seconds } } else { Kind::Unconfirmed }]);
+        answer.add([if found.is_confirmed { Kind::Confirmed(seconds) } else { Kind::Unconfirmed }]);
         answer.add(open.map(Kind::AtLeast));
         Some(answer)
     }

@@ -3,13 +3,11 @@
 use super::finding::Kind;
 use super::money::Costs;
 use super::side::measured;
-use super::{Answer, KeyFigure, Side};
-use crate::analysis::Decision;
-use crate::analysis::question::interval_name;
-use crate::model::result::{Outcome, StepReport};
+use super::{Answer, KeyFigure, Side, headline};
+use crate::analysis::{Decision, interval_name};
 
 impl Answer {
-    /// The verdict is on the store. `None` if the sides have no rate in common.
+    /// The answer of the store, and what Kafka adds to it. `None` if the sides have no rate in common.
     pub(in crate::analysis) fn of_transports(store: &Side, kafka: &Side) -> Option<Self> {
         let ([met, failed], [met_by_kafka, failed_by_kafka]) = (store.met(), kafka.met());
         let limit = met.into_iter().chain(met_by_kafka).map(|step| step.rate).min();
@@ -17,47 +15,36 @@ impl Answer {
             Vec::from_iter(store.steps.iter().filter_map(|&step| Some((step, kafka.at(step.rate)?))));
         let &(step, other) = common.iter().rfind(|(step, _)| Some(step.rate) <= limit).or(common.first())?;
         let (question, name) = (store.question, store.question.name(step));
-        let is_judged = !question.objective.is_empty();
-        let decision = Some(store.decision(met.or(failed)?)).filter(|_| is_judged);
-        let verdict = format!("{}; {}", store.verdict()?, beside(store, kafka));
-        let costs = Costs::new(step, question, ("Kafka", other, kafka.question));
+        let decision = Some(store.decision(store.deciding()?)).filter(|_| !question.objective.is_empty());
         let mut answer = Self {
-            is_dearer: costs.as_ref().is_some_and(Costs::is_dearer),
-            findings: [
-                store.findings(step, failed),
-                kafka.findings(other, failed_by_kafka),
-                store.blame(step, failed),
-            ]
-            .concat(),
-            figures: [figures(store, 0, step), figures(kafka, 1, other)].concat(),
-            production: question.production(step),
+            decision,
+            headline: headline(decision, &format!("{}; {}", store.verdict()?, beside(store, kafka))),
+            figures: KeyFigure::by_side(&[(store, step), (kafka, other)], true),
             measured: measured(&[(step, question), (other, kafka.question)]),
-            ..Self::new(decision, &verdict, step.rate)
+            ..Self::about(store, step, failed, "")
         };
-        // Kafka's own bytes are in its estimate, so its side has the assumptions.
-        answer.findings.retain(|finding| {
-            !matches!(finding.kind, Kind::Assumptions(_)) || finding.subjects.first() != store.name.as_ref()
-        });
+        // Kafka's estimate goes by its own bytes.
+        answer.findings.retain(|finding| !matches!(finding.kind, Kind::Costs(_) | Kind::Assumptions(_)));
+        answer.findings.extend(kafka.findings(other, failed_by_kafka));
+        let costs = Costs::new(step, question, ("Kafka", other, kafka.question));
         if costs.as_ref().is_some_and(Costs::is_surely_dearer) {
             answer.headline += " Kafka costs less.";
         }
-        let durability = kafka.question.kafka.as_ref().map(|kafka| Kind::Durability {
+        answer.add(costs.map(Kind::Costs));
+        answer.add(kafka.question.kafka.as_ref().map(|kafka| Kind::Durability {
+            heading: if kafka.is_durable { "durability" } else { "durability differs" },
             store: name,
             kafka: kafka.durability.clone(),
-            differs: !kafka.is_durable,
-        });
-        let compressing = if question.compresses { name } else { "Kafka" };
-        let kinds = [
-            costs.map(Kind::Costs),
-            question.savings(step).first().copied().map(Kind::Saving),
-            (question.compresses != kafka.question.compresses)
-                .then_some(Kind::OneSideCompresses(compressing)),
-            durability,
-            met.is_none().then_some(Kind::TryTune),
-            (!is_judged).then_some(Kind::NoObjective),
-            Some(Kind::Figures { rate: step.rate, interval: interval_name(question.commit_interval()) }),
-        ];
-        answer.add(kinds.into_iter().flatten());
+        }));
+        if question.compresses != kafka.question.compresses {
+            answer.add([Kind::OneSideCompresses(if question.compresses { name } else { "Kafka" })]);
+        }
+        answer.add(met.is_none().then_some(Kind::TryTune));
+        answer.add(decision.is_none().then_some(Kind::NoObjective));
+        answer.add([Kind::Figures {
+            rate: step.rate.grouped(),
+            interval: interval_name(question.commit_interval()),
+        }]);
         Some(answer)
     }
 }
@@ -85,37 +72,12 @@ fn beside(store: &Side, kafka: &Side) -> String {
     }
 }
 
-/// The figures of the store (0) or of Kafka (1) at a rate.
-fn figures(side: &Side, index: usize, step: &StepReport) -> Vec<KeyFigure> {
-    let is_sustained = |step: &StepReport| step.verdict.outcome == Outcome::Sustained;
-    let (question, [highest, next]) = (side.question, side.limit(is_sustained));
-    let note = next.map_or("no higher rate was tried".to_owned(), |next| {
-        format!("{}/s is {}", next.rate.grouped(), next.verdict)
-    });
-    let highest = highest.map_or("none".to_owned(), |step| format!("{}/s", step.rate.grouped()));
-    let mark = if step.verdict.harness_bound { "; slow client" } else { "" };
-    let footprint = (is_sustained(step) && step.has_store()).then(|| KeyFigure::footprint(step, question));
-    let figures = [
-        KeyFigure::latency(step, question)
-            .map(|figure| KeyFigure { note: format!("{}{mark}", figure.note), ..figure }),
-        KeyFigure::catch_up(step),
-        Some(KeyFigure::new("highest sustained rate", highest, note)),
-        is_sustained(step).then(|| KeyFigure::cost(step, question)),
-    ];
-    let named = |figure: KeyFigure| KeyFigure {
-        name: format!("{}: {}", question.label(step), figure.name),
-        side: Some(index),
-        ..figure
-    };
-    figures.into_iter().flatten().chain(footprint.into_iter().flatten().rev()).map(named).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::analysis::Question;
     use crate::analysis::fixtures::{costing, nothing_measured, paused};
-    use crate::model::result::TransportKind;
+    use crate::model::result::{Outcome, StepReport, TransportKind};
 
     fn compared(store: &[StepReport], kafka: &[StepReport], question: &Question) -> Answer {
         let [store, kafka] = [store, kafka].map(|steps| Side {
@@ -195,7 +157,7 @@ mod tests {
             };
             let answer = compared(&[costing(usd)], std::slice::from_ref(&kafka), question);
             assert!(answer.headline.contains("MinIO ") && answer.headline.ends_with(end), "{answer}");
-            assert_eq!(answer.is_dearer, is_dearer, "{answer}");
+            assert_eq!(answer.is_dearer(), is_dearer, "{answer}");
             for words in [words, "MinIO: stored: ", "Measured on MinIO and on Kafka, in runs of 30 s."] {
                 assert!(answer.to_string().contains(words), "{words}: {answer}");
             }

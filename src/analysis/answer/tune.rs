@@ -45,8 +45,7 @@ impl Answer {
             None => Self::of_failed_tuning(sweeps)?,
         };
         for (sweep, side) in sweeps.iter().zip(sides) {
-            let dominated =
-                dominating(sweeps, sweep).map(|by| Kind::Dominated { by: by.question.commits_name() });
+            let dominated = dominating(sweeps, sweep).map(|by| Kind::DominatedBy(by.question.commits_name()));
             answer.findings.extend(dominated.map(|kind| Finding::new(side.name.clone(), kind)));
             answer.findings.extend(doubt(side.name.clone(), sweep.first(), side.question, false));
         }
@@ -75,17 +74,17 @@ impl Answer {
         if let Some(short) = longer.find(|sweep| !sweep.first().has_steady_state()) {
             answer.decision = Some(Decision::Undecided);
             answer.headline = headline(answer.decision, &verdict);
-            answer.add([Kind::MayBeCheaper { interval: name(short), is_too_short: true }]);
+            answer.add([Kind::MayBeCheaper(name(short))]);
         }
         let percentile = question.percentiles(step).pop().unwrap_or(99.0);
         for other in sweeps.iter().filter(|other| other.name != best.name) {
             if differ_by_noise(step, other.first(), percentile) {
-                answer.add([Kind::Noise { percentile, intervals: [name(best), name(other)] }]);
+                answer.add([Kind::Noise(percentile, name(best), name(other))]);
             }
             if expense(other.first()) < expense(step)
                 && question.decision(other.first()) == Decision::Undecided
             {
-                answer.add([Kind::MayBeCheaper { interval: name(other), is_too_short: false }]);
+                answer.add([Kind::CheaperUndecided(name(other))]);
             }
         }
         if question.objective.is_empty() {
@@ -101,7 +100,7 @@ impl Answer {
         let (step, side, interval) = (shown.first(), shown.side(None), shown.question.commits_name());
         let verdict = format!("no commit interval will do: with {interval}, {}", side.claim(step));
         let mut answer = Self::about(&side, step, Some(step), &verdict);
-        answer.add([Kind::Figures { rate: step.rate, interval }]);
+        answer.add([Kind::Figures { rate: step.rate.grouped(), interval }]);
         Some(answer)
     }
 }

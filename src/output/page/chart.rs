@@ -12,7 +12,7 @@ use super::axis::{Axis, Scale, number};
 use crate::analysis::Sweep;
 
 /// The number of colours that sides can have.
-const COLOURS: usize = 6;
+pub(super) const COLOURS: usize = 6;
 /// The colour of a line that is no latency of a side, such as a floor.
 pub(super) const GREY: usize = COLOURS;
 /// The opacity of the first of several lines in one colour.

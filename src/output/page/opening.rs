@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 
-use super::chart::Chart;
+use super::chart::{COLOURS, Chart};
 use crate::analysis::{Answer, Decision, Kind, Sentences, Study, Table};
 
 pub(super) fn opening(study: &Study, answer: &Answer, sentences: &Sentences, chart: &Chart) -> Markup {
@@ -51,7 +51,7 @@ pub(super) fn figures(answer: &Answer) -> Markup {
     html! {
         @if !answer.figures.is_empty() { h2 { "Key figures at " (answer.rate.grouped()) " messages/s" } }
         @for figures in answer.figures.chunk_by(|a, b| a.side == b.side) {
-            dl class={ "figures" @if let Some(side) = figures[0].side { " side c" (side) } } { @for figure in figures {
+            dl class={ "figures" @if let Some(side) = figures[0].side { " side c" (side % COLOURS) } } { @for figure in figures {
                 div {
                     dt { (figure.name) }
                     dd.value { (figure.value) }
