@@ -7,6 +7,7 @@ use crate::measure::{Stage, StageSummary};
 use crate::model::result::StepReport;
 
 use super::figure::latency;
+use super::floor::waiting_us;
 
 /// A mean or a p99 is far above its floor at this multiple of it, and by at least this many microseconds.
 const FAR: f64 = 2.0;
@@ -15,14 +16,6 @@ const MIN_EXCESS_US: f64 = 20_000.0;
 /// Whether enough messages and batches were measured to advise from their times.
 pub(super) fn has_enough_to_advise(step: &StepReport) -> bool {
     step.consumer.latency.as_ref().is_some_and(|latency| latency.count >= 50) && step.producer.files >= 5
-}
-
-/// The commit interval's share of the mean latency, which is its share of the mean's floor too.
-pub(super) fn waiting_us(step: &StepReport, interval_us: f64) -> Option<f64> {
-    let sealed = step.consumer.stages.iter().find(|stage| stage.stage == Stage::Sealed)?;
-    // A batch stays open beyond its interval while the store hasn't taken the ones before it.
-    let was_held_open = sealed.p99_us as f64 > 1.1 * interval_us || step.producer.store_stalls.count > 0;
-    Some(sealed.mean_us.min(if was_held_open { interval_us / 2.0 } else { interval_us }))
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]

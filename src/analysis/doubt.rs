@@ -1,34 +1,12 @@
-//! How sure the figures of a rate are, in decisions and in words.
+//! How sure the figures of a rate are, in words.
 
 use std::fmt;
 
-use super::Question;
-use super::assertion::Assertion;
 use super::figure::{Figure, Unit, latency};
+use super::{Decision, Question, decision};
 use crate::measure::Bounds;
 use crate::model::config::MAX_UNTIL_DECIDED;
 use crate::model::result::{Outcome, StepReport};
-
-/// Whether a rate is sustained and meets the objective, as far as its run can tell.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
-#[strum(serialize_all = "lowercase")]
-pub(crate) enum Decision {
-    Missed,
-    Undecided,
-    Met,
-}
-
-pub(crate) fn decision(objective: &[Assertion], step: &StepReport) -> Decision {
-    let all = || objective.iter().chain([&Assertion::SUSTAINED]);
-    let is_open = |one: &Assertion| one.is_undecided(step) || one.lacks_messages(step);
-    if all().any(|one| one.failure(step).is_some() && !is_open(one)) {
-        Decision::Missed
-    } else if all().any(is_open) {
-        Decision::Undecided
-    } else {
-        Decision::Met
-    }
-}
 
 /// What a run is too short for.
 #[derive(Clone, Debug, PartialEq)]

@@ -4,10 +4,11 @@
 use indicatif::HumanBytes;
 use serde::Serialize;
 
+use super::Question;
 use super::cost::MONTH_SECONDS;
 use super::figure::dollars;
 use crate::model::cost::{GIGABYTE, KafkaPrices, KafkaRules};
-use crate::model::result::RunInfo;
+use crate::model::result::{RunInfo, StepReport};
 
 const REPLICAS: u16 = 3;
 
@@ -104,6 +105,23 @@ impl KafkaCost {
             dollars(self.disks_usd_per_month),
             HumanBytes(self.disk_bytes as u64)
         )
+    }
+}
+
+impl Question {
+    /// What a rate would cost on Kafka; `None` if a price was given, or the compressed bytes are unknown.
+    pub(crate) fn kafka_estimate(&self, step: &StepReport) -> Option<KafkaCost> {
+        let producer = &step.producer;
+        let is_unknown = producer.file_bytes == 0 && self.kafka.is_some() && self.compresses;
+        if self.broker_usd.is_some() || is_unknown || producer.committed == 0 {
+            return None;
+        }
+        // Where compression saves nothing, files and requests have more than the messages, and that isn't the topic's.
+        let [values, files] = [producer.data_bytes, producer.file_bytes]
+            .map(|bytes| (bytes > 0).then(|| bytes as f64 / producer.committed as f64));
+        let bytes = values.map(|values| values + self.key_bytes).into_iter().chain(files).reduce(f64::min)?;
+        let rate = self.deployment.billed_rate(step.rate);
+        Some(self.topic.cost(bytes * rate.per_second()))
     }
 }
 

@@ -5,9 +5,10 @@ use std::fmt;
 use serde::Serialize;
 
 use super::figure::dollars;
-use super::{Assertion, Deployment, Traffic};
+use super::{Assertion, Deployment, Question, Traffic, unmet};
 use crate::model::config::{KAFKA_ACK_INTERVAL, KAFKA_LEASE};
 use crate::model::cost::{Load, Prices};
+use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 
 /// A smaller share of the bill, or fewer dollars a month, aren't worth a drawback.
@@ -45,6 +46,22 @@ pub(crate) struct Saving {
     /// Whether group commit is on. In a bench, its default depends on the interval and the producers.
     #[serde(skip)]
     keeps_group_commit: bool,
+}
+
+impl Question {
+    /// The changes that would lower the bill of a rate, the largest saving first. There are none unless it is steady, and
+    /// meets the objective but for its cost.
+    pub(crate) fn savings(&self, step: &StepReport) -> Vec<Saving> {
+        let limits = Vec::from_iter(self.objective.iter().filter(|one| one.max_usd().is_none()).cloned());
+        let is_steady = step.verdict.outcome == Outcome::Sustained && step.has_steady_state();
+        if step.bill.is_none() || !is_steady || unmet(&limits, step).is_some() {
+            return Vec::new();
+        }
+        let deployment = self.deployment.paced_like(step);
+        let spare = spare_seconds(&limits, step.rate, |limit, _| limit.highest_seconds(step));
+        let traffic = Traffic::billed(step, &deployment);
+        deployment.savings(traffic, |_, measured| measured, deployment.billed_rate(step.rate), spare)
+    }
 }
 
 impl Deployment {

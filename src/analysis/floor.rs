@@ -1,0 +1,40 @@
+//! The floor of a rate's latency: what the commit interval and the store's round trips take at least.
+
+use super::Question;
+use crate::measure::Stage;
+use crate::model::result::StepReport;
+
+/// The commit interval's share of the mean latency, which is its share of the mean's floor too.
+pub(super) fn waiting_us(step: &StepReport, interval_us: f64) -> Option<f64> {
+    let sealed = step.consumer.stages.iter().find(|stage| stage.stage == Stage::Sealed)?;
+    // A batch stays open beyond its interval while the store hasn't taken the ones before it.
+    let was_held_open = sealed.p99_us as f64 > 1.1 * interval_us || step.producer.store_stalls.count > 0;
+    Some(sealed.mean_us.min(if was_held_open { interval_us / 2.0 } else { interval_us }))
+}
+
+impl Question {
+    /// The time between two data files of a producer, in seconds: the commit interval, or less if files were full earlier.
+    pub(crate) fn file_interval_seconds(&self, step: &StepReport) -> f64 {
+        let producers = step.producers.len() as u64;
+        // A producer's first and last file may share one interval.
+        let files = step.producer.files.saturating_sub(producers).max(1);
+        let measured = step.producer.sending_seconds * producers as f64 / files as f64;
+        self.interval_ms.map_or(measured, |ms| measured.min(ms as f64 / 1e3))
+    }
+
+    /// About the lowest value of a percentile that the commit interval and the store's round trips allow, in seconds.
+    /// `None` if the round trips weren't measured, or messages aren't spread over the interval.
+    pub(crate) fn floor_seconds(&self, step: &StepReport, percentile: f64) -> Option<f64> {
+        let trips = step.round_trips_us? as f64 / 1e6;
+        if self.interval_ms.is_none() {
+            return Some(trips);
+        }
+        let is_spread = !self.has_bursts && step.producer.committed >= 10 * step.producer.files;
+        is_spread.then(|| percentile / 100.0 * self.file_interval_seconds(step) + trips)
+    }
+
+    /// The same for the mean, in microseconds.
+    pub(crate) fn mean_floor_us(&self, step: &StepReport) -> Option<f64> {
+        Some(waiting_us(step, self.interval_ms.unwrap_or(0) as f64 * 1e3)? + step.round_trips_us? as f64)
+    }
+}
