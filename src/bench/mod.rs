@@ -11,6 +11,7 @@ pub(crate) mod duration;
 mod earlier;
 mod files;
 mod growth;
+mod problem;
 mod rig;
 mod roles;
 pub(crate) mod runs;
@@ -89,7 +90,7 @@ pub(crate) enum BenchError {
         /// Which child: `preload`, `consumer`, `producer 2 of 6`.
         role: String,
         /// What happened to it.
-        problem: step::Problem,
+        problem: problem::Problem,
     },
 }
 

@@ -8,7 +8,7 @@ use futures::future::{join_all, select_all};
 use tokio::time::Instant;
 
 use super::deadlines::IdleTimeout;
-use super::step::{Problem, ended_early};
+use super::problem::{Problem, ended_early};
 use crate::launch::{Said, Worker};
 use crate::measure::{Commit, Lateness};
 use crate::model::bill::{Loads, RoleLoads};

@@ -1,38 +1,31 @@
 //! One rate: starts the consumers, the producers once the consumers are ready, and the schedule once the producers are
 //! ready. Then waits until all have ended.
 
-use std::os::unix::process::ExitStatusExt;
-use std::process::ExitStatus;
+mod preload;
+mod report;
+mod state;
+
 use std::time::Duration;
 
-use rustix::process::Signal;
-
 use tokio::time::{Instant, sleep_until, timeout};
+use tokio_util::sync::CancellationToken;
 
 use super::auto::Looks;
 use super::deadlines::{IdleTimeout, Ticks};
-use super::growth::growth;
-use super::roles::{Account, Roles, Running};
-use super::verdict::{Evidence, verdict};
-use super::{BenchError, Config, Console, Files, unless_stopped, whole};
-use crate::analysis::cost::steady_cost;
-use crate::analysis::timeline::{Timeline, WholeTimeline};
-use crate::analysis::{Deployment, Question};
-use crate::exit::Exit;
+use super::problem::Problem;
+use super::roles::{Roles, Running};
+use super::{BenchError, Config, Console, Files, unless_stopped};
+use crate::analysis::Question;
+use crate::analysis::timeline::WholeTimeline;
 use crate::launch::{Launcher, Said, Worker};
-use crate::measure::{CONFIDENCE, Lateness, Sections, Trend};
-use crate::model::config::{ConsumerFiles, RunArgs};
-use crate::model::cost::Cost;
-use crate::model::events::{CheckpointOutcome, Event, MaintenanceRound, Mark};
-use crate::model::fleet::FleetReport;
-use crate::model::kafka::KafkaLimits;
-use crate::model::result::{Outcome, RssGrowth, StepReport};
+use crate::model::config::ConsumerFiles;
+use crate::model::events::Event;
+use crate::model::result::StepReport;
 use crate::model::role::{Kind, Paths, Role, ready_timeout};
 use crate::model::units::Rate;
-use crate::model::workload::Arrival;
 use crate::roles::Timeout;
 use s3mq_clock::Anchor;
-use tokio_util::sync::CancellationToken;
+use state::Heard;
 
 /// One rate of a sweep.
 pub(super) struct Step<'a> {
@@ -43,23 +36,6 @@ pub(super) struct Step<'a> {
     pub(super) files: Files,
     pub(super) stop: &'a CancellationToken,
     pub(super) console: &'a mut Console,
-}
-
-/// Why a process ends its rate, as the end of a sentence about it.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum Problem {
-    #[error("was interrupted by somebody else")]
-    Interrupted,
-    #[error("ended while another producer was sending; nobody else may write to the tables of a bench")]
-    NotAlone,
-    #[error("{0}")]
-    Other(String),
-}
-
-impl From<String> for Problem {
-    fn from(text: String) -> Self {
-        Self::Other(text)
-    }
 }
 
 /// How much later than its children a bench may receive a signal that was sent to all of them.
@@ -122,48 +98,6 @@ impl Step<'_> {
         Ok((step, timeline))
     }
 
-    /// Preloads the tables if that is asked for, each in a process of its own, so that the memory and connections that it
-    /// takes are free again before the measurement begins. Returns the version that the consumers of each table start at;
-    /// `None` without a preload.
-    async fn preload(&mut self) -> Result<Vec<Option<u64>>, BenchError> {
-        let versions = self.config.info.run.preload_versions;
-        let mut first_versions = vec![None; self.topics.len()];
-        for (number, first_version) in (1..).zip(&mut first_versions).filter(|_| versions > 0) {
-            self.console.started(&format!("rate {}, preload", self.rate), versions, "versions");
-            let mut child = self.start(&self.role(Kind::Preload, number, &Anchor::now(), &[]))?;
-            let preloaded = self.listen_to_preload(&mut *child).await;
-            child.end().await;
-            *first_version = Some(preloaded? + 1);
-        }
-        Ok(first_versions)
-    }
-
-    /// Reads the events of a preload until it is finished. Returns the last version.
-    async fn listen_to_preload(&mut self, child: &mut dyn Worker) -> Result<u64, BenchError> {
-        let limit = idle_timeout(self.config);
-        let (mut ticks, mut idle) = (Ticks::begin(), IdleTimeout::new(limit));
-        let problem = loop {
-            let said = tokio::select! {
-                biased;
-                () = self.stop.cancelled() => return Err(BenchError::Interrupted),
-                said = child.next() => said.map_err(|error| self.failed("preload", format!("failed: {error}")))?,
-                _ = ticks.next() => if idle.tick() { break was_idle(limit).into() } else { continue },
-            };
-            idle.reset();
-            match said {
-                Said::Event(Event::Failed { error, exit_code, .. }) => break failure(&error, exit_code),
-                Said::Event(Event::Progress { messages, .. }) => self.console.preload_progress(messages),
-                Said::Event(Event::Preloaded { last_version, checkpoints, seconds }) => {
-                    self.console.preload_ended(last_version, checkpoints, seconds);
-                    return Ok(last_version);
-                }
-                Said::Event(_) => {}
-                Said::Ended(status) => break ended_early(status),
-            }
-        };
-        Err(self.failed("preload", problem))
-    }
-
     /// Starts all roles and reads their events until they have ended.
     async fn run_roles(
         &mut self,
@@ -178,24 +112,7 @@ impl Step<'_> {
         let consumers = roles(Kind::Consumer, run.all_consumers());
         self.console.step_started(self.rate, self.rate.messages_in(run.seconds_to_stream));
 
-        // At a low rate, not every interval has a commit. Several consumers' copies of a message would hide that.
-        let spacing = run.commit.interval().max(Duration::from_secs_f64(self.rate.per_second().recip()));
-        let timeline = Timeline::new(
-            run.timeline.interval_seconds.as_duration(),
-            run.percentiles.percentiles.clone(),
-            (1..=run.all_consumers()).map(|number| run.seat_of(number)),
-            Sections::new(spacing, run.arrival.arrival == Arrival::Burst),
-        );
-        let mut heard = Heard {
-            roles: Roles::default(),
-            start_us: None,
-            timeline,
-            marks: Vec::new(),
-            retention: Vec::new(),
-            kafka_limits: KafkaLimits::default(),
-            longest_pause: Duration::ZERO,
-            is_interrupted: false,
-        };
+        let mut heard = Heard::new(run, self.rate);
         let watched = match self.start_all(&consumers, &mut heard.roles) {
             Ok(()) => self.watch(&mut heard, anchor, &producers).await,
             Err(error) => Err(error),
@@ -403,190 +320,4 @@ impl Step<'_> {
         }
         Ok(())
     }
-
-    fn report(
-        &self,
-        heard: Heard,
-        anchor: &Anchor,
-        fleet: Option<FleetReport>,
-    ) -> Option<(StepReport, WholeTimeline)> {
-        let (rate, info) = (self.rate, &self.config.info);
-        let (run, trend) = (&info.run, heard.trend(&info.run));
-        let Heard { roles, timeline, marks, retention, kafka_limits, longest_pause, is_interrupted, .. } =
-            heard;
-        let (lost_leases, loads) = (roles.lost_leases(), roles.loads());
-        let (mut producers, mut consumers) = roles.accounts();
-        let mut producer = whole::producer(&mut producers)?;
-        producer.interrupted = is_interrupted;
-        let (consumer, subscriptions) = whole::consumer(&mut consumers, run)?;
-        let (bench_pause_seconds, warmup_seconds) =
-            (longest_pause.as_secs_f64(), run.warmup_seconds.unwrap_or(0.0));
-        let interval_seconds = run.timeline.interval_seconds.as_f64();
-        // Skipped checkpoints had no effect on the timeline.
-        let begun = marks.iter().filter(|mark| mark.outcome != CheckpointOutcome::Skipped);
-        let timeline = timeline.end(begun.map(|mark| anchor.since_us(mark.started_us)));
-        let (verdict, tentative) = verdict(&Evidence {
-            rate,
-            trend,
-            commit_interval: run.commit.interval(),
-            interval_seconds,
-            bench_pause_seconds,
-            producers: &producers,
-            consumers: &consumers,
-            producer: &producer,
-            consumer: &consumer,
-            subscriptions: &subscriptions,
-            lost_leases: &lost_leases,
-            timeline: &timeline.rows,
-        });
-        let grown = |rss_bytes| growth(&timeline.rows, interval_seconds, warmup_seconds, rss_bytes);
-        let rss_growth = RssGrowth {
-            producer: grown(|row| row.producer_rss_bytes),
-            consumer: grown(|row| row.consumer_rss_bytes),
-        };
-        let confidence_intervals = match verdict.outcome {
-            Outcome::Sustained => {
-                timeline.sections.bounds(run.percentiles.percentiles.and_usual().iter(), CONFIDENCE)
-            }
-            _ => Vec::new(),
-        };
-        let step = StepReport {
-            rate,
-            transport: info.transport(),
-            fleet,
-            verdict: kafka_limits.mark(verdict),
-            tentative,
-            confidence_intervals,
-            kafka_limits,
-            cost: Cost::default(),
-            bill: None,
-            loads,
-            round_trips_us: self.config.round_trips_us,
-            unsent: producer.planned.saturating_sub(producer.committed),
-            timeline_start_us: timeline.start_us.map(|start_us| anchor.origin_us() + start_us),
-            marks,
-            retention,
-            faults: Vec::new(),
-            bench_pause_seconds,
-            machine_load: None,
-            rss_growth,
-            pause_effect: timeline.pause_effect.clone(),
-            lost_leases,
-            producer,
-            consumer,
-            subscriptions,
-            producers,
-            consumers,
-        };
-        let (cost, bill) = (steady_cost(info, &step), Deployment::new(info).measured_bill(&step));
-        Some((StepReport { cost, bill, ..step }, timeline))
-    }
-}
-
-/// The processes of a rate and what they have reported so far.
-struct Heard {
-    roles: Roles,
-    /// The start of the schedule, in microseconds since the anchor.
-    start_us: Option<i64>,
-    timeline: Timeline,
-    marks: Vec<Mark>,
-    retention: Vec<MaintenanceRound>,
-    kafka_limits: KafkaLimits,
-    /// The longest that the bench itself stood still.
-    longest_pause: Duration,
-    is_interrupted: bool,
-}
-
-impl Heard {
-    /// The time since the start of the schedule.
-    fn seconds(&self, anchor: &Anchor) -> Option<f64> {
-        Some((anchor.since_us(anchor.now_us()) - self.start_us?) as f64 / 1e6)
-    }
-
-    /// Reads events until the processes are `done`, for `limit` at most. `None` if one of them fails.
-    async fn listen(&mut self, limit: Duration, done: fn(&Roles) -> bool) -> Option<()> {
-        let listening = async {
-            while !done(&self.roles) {
-                match self.roles.next().await {
-                    (index, Ok(Said::Event(event))) => self.event(index, event).ok()?,
-                    (index, Ok(Said::Ended(status))) => self.roles.0[index].ended(status).ok()?,
-                    (_, Err(_)) => return None,
-                }
-            }
-            Some(())
-        };
-        timeout(limit, listening).await.unwrap_or(Some(()))
-    }
-
-    fn trend(&self, run: &RunArgs) -> Trend {
-        // The commits of a consumer that is still behind after its pause are left out, so the rest says too little.
-        if self.timeline.is_paused_while_sending() {
-            return Trend::Unknown;
-        }
-        let all = self.roles.lateness(run);
-        let from_seconds = self.start_us.unwrap_or(0) as f64 / 1e6 + run.warmup_seconds.unwrap_or(0.0);
-        match Lateness::trend(&all, from_seconds) {
-            // The commits that an interruption didn't wait for are the late ones.
-            Trend::Level if self.is_interrupted && self.roles.0.iter().any(|one| one.is_asked_to_end) => {
-                Trend::Unknown
-            }
-            trend => trend,
-        }
-    }
-
-    fn event(&mut self, index: usize, event: Event) -> Result<(), Problem> {
-        let is_replaced = matches!(event, Event::Failed { .. }) && self.roles.is_replaced(index);
-        let process = &mut self.roles.0[index];
-        match event {
-            Event::Progress { messages, unanswered_seconds } => {
-                process.messages = messages;
-                process.unanswered =
-                    Duration::try_from_secs_f64(unanswered_seconds).unwrap_or(process.unanswered);
-            }
-            Event::Produced(account) => process.account = Some(Account::Produced(account)),
-            Event::Consumed(account) => process.account = Some(Account::Consumed(account)),
-            Event::LostLease { loss, consumed } => {
-                (process.lost_lease, process.account) = (Some(loss), Some(Account::Consumed(consumed)));
-            }
-            Event::Failed { .. } if is_replaced => {}
-            Event::Failed { error, exit_code, .. } => return Err(failure(&error, exit_code)),
-            Event::Sent(interval) => {
-                process.interval = Some(interval.index);
-                self.timeline.sent(*interval);
-            }
-            Event::Received(interval) => {
-                process.interval = Some(interval.index);
-                self.timeline.received(usize::from(process.number - 1), interval);
-            }
-            Event::Limited(limits) => self.kafka_limits = self.kafka_limits.and(limits),
-            Event::Loads(loads) => process.loads = Some(loads),
-            Event::Lateness { commits } => process.commits = commits,
-            Event::Mark(mark) => self.marks.push(mark),
-            Event::Maintained(round) => self.retention.push(round),
-            Event::Ready | Event::Preloaded { .. } | Event::Checkpointed { .. } | Event::Subscription(_) => {}
-        }
-        if let Some(interval) = self.roles.reported_by_all() {
-            self.timeline.close_through(interval);
-        }
-        Ok(())
-    }
-}
-
-/// The problem of a child that reported a failure.
-fn failure(error: &str, exit_code: u8) -> Problem {
-    if exit_code == Exit::Interrupted.code() {
-        Problem::Interrupted
-    } else {
-        format!("failed: {error}").into()
-    }
-}
-
-pub(super) fn ended_early(status: ExitStatus) -> Problem {
-    // A signal may have killed the child before it had installed its handlers.
-    let signals = [Signal::INT, Signal::TERM, Signal::HUP].map(|signal| Some(signal.as_raw()));
-    let is_interrupted = status.code() == Some(i32::from(Exit::Interrupted.code()));
-    if is_interrupted || signals.contains(&status.signal()) {
-        return Problem::Interrupted;
-    }
-    format!("ended early ({status})").into()
 }

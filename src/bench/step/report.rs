@@ -1,0 +1,96 @@
+//! Makes the result of a rate from what its processes have reported.
+
+use super::Step;
+use super::state::Heard;
+use crate::analysis::Deployment;
+use crate::analysis::cost::steady_cost;
+use crate::analysis::timeline::WholeTimeline;
+use crate::bench::growth::growth;
+use crate::bench::verdict::{Evidence, verdict};
+use crate::bench::whole;
+use crate::measure::CONFIDENCE;
+use crate::model::cost::Cost;
+use crate::model::events::CheckpointOutcome;
+use crate::model::fleet::FleetReport;
+use crate::model::result::{Outcome, RssGrowth, StepReport};
+use s3mq_clock::Anchor;
+
+impl Step<'_> {
+    pub(super) fn report(
+        &self,
+        heard: Heard,
+        anchor: &Anchor,
+        fleet: Option<FleetReport>,
+    ) -> Option<(StepReport, WholeTimeline)> {
+        let (rate, info) = (self.rate, &self.config.info);
+        let (run, trend) = (&info.run, heard.trend(&info.run));
+        let Heard { roles, timeline, marks, retention, kafka_limits, longest_pause, is_interrupted, .. } =
+            heard;
+        let (lost_leases, loads) = (roles.lost_leases(), roles.loads());
+        let (mut producers, mut consumers) = roles.accounts();
+        let mut producer = whole::producer(&mut producers)?;
+        producer.interrupted = is_interrupted;
+        let (consumer, subscriptions) = whole::consumer(&mut consumers, run)?;
+        let (bench_pause_seconds, warmup_seconds) =
+            (longest_pause.as_secs_f64(), run.warmup_seconds.unwrap_or(0.0));
+        let interval_seconds = run.timeline.interval_seconds.as_f64();
+        // Skipped checkpoints had no effect on the timeline.
+        let begun = marks.iter().filter(|mark| mark.outcome != CheckpointOutcome::Skipped);
+        let timeline = timeline.end(begun.map(|mark| anchor.since_us(mark.started_us)));
+        let (verdict, tentative) = verdict(&Evidence {
+            rate,
+            trend,
+            commit_interval: run.commit.interval(),
+            interval_seconds,
+            bench_pause_seconds,
+            producers: &producers,
+            consumers: &consumers,
+            producer: &producer,
+            consumer: &consumer,
+            subscriptions: &subscriptions,
+            lost_leases: &lost_leases,
+            timeline: &timeline.rows,
+        });
+        let grown = |rss_bytes| growth(&timeline.rows, interval_seconds, warmup_seconds, rss_bytes);
+        let rss_growth = RssGrowth {
+            producer: grown(|row| row.producer_rss_bytes),
+            consumer: grown(|row| row.consumer_rss_bytes),
+        };
+        let confidence_intervals = match verdict.outcome {
+            Outcome::Sustained => {
+                timeline.sections.bounds(run.percentiles.percentiles.and_usual().iter(), CONFIDENCE)
+            }
+            _ => Vec::new(),
+        };
+        let step = StepReport {
+            rate,
+            transport: info.transport(),
+            fleet,
+            verdict: kafka_limits.mark(verdict),
+            tentative,
+            confidence_intervals,
+            kafka_limits,
+            cost: Cost::default(),
+            bill: None,
+            loads,
+            round_trips_us: self.config.round_trips_us,
+            unsent: producer.planned.saturating_sub(producer.committed),
+            timeline_start_us: timeline.start_us.map(|start_us| anchor.origin_us() + start_us),
+            marks,
+            retention,
+            faults: Vec::new(),
+            bench_pause_seconds,
+            machine_load: None,
+            rss_growth,
+            pause_effect: timeline.pause_effect.clone(),
+            lost_leases,
+            producer,
+            consumer,
+            subscriptions,
+            producers,
+            consumers,
+        };
+        let (cost, bill) = (steady_cost(info, &step), Deployment::new(info).measured_bill(&step));
+        Some((StepReport { cost, bill, ..step }, timeline))
+    }
+}

@@ -1,0 +1,127 @@
+//! Collects the events of a rate's processes.
+
+use std::time::Duration;
+
+use tokio::time::timeout;
+
+use crate::analysis::timeline::Timeline;
+use crate::bench::problem::{Problem, failure};
+use crate::bench::roles::{Account, Roles};
+use crate::launch::Said;
+use crate::measure::{Lateness, Sections, Trend};
+use crate::model::config::RunArgs;
+use crate::model::events::{Event, MaintenanceRound, Mark};
+use crate::model::kafka::KafkaLimits;
+use crate::model::units::Rate;
+use crate::model::workload::Arrival;
+use s3mq_clock::Anchor;
+
+/// The processes of a rate and what they have reported so far.
+pub(super) struct Heard {
+    pub(super) roles: Roles,
+    /// The start of the schedule, in microseconds since the anchor.
+    pub(super) start_us: Option<i64>,
+    pub(super) timeline: Timeline,
+    pub(super) marks: Vec<Mark>,
+    pub(super) retention: Vec<MaintenanceRound>,
+    pub(super) kafka_limits: KafkaLimits,
+    /// The longest that the bench itself stood still.
+    pub(super) longest_pause: Duration,
+    pub(super) is_interrupted: bool,
+}
+
+impl Heard {
+    pub(super) fn new(run: &RunArgs, rate: Rate) -> Self {
+        // At a low rate, not every interval has a commit. Several consumers' copies of a message would hide that.
+        let spacing = run.commit.interval().max(Duration::from_secs_f64(rate.per_second().recip()));
+        let timeline = Timeline::new(
+            run.timeline.interval_seconds.as_duration(),
+            run.percentiles.percentiles.clone(),
+            (1..=run.all_consumers()).map(|number| run.seat_of(number)),
+            Sections::new(spacing, run.arrival.arrival == Arrival::Burst),
+        );
+        Self {
+            roles: Roles::default(),
+            start_us: None,
+            timeline,
+            marks: Vec::new(),
+            retention: Vec::new(),
+            kafka_limits: KafkaLimits::default(),
+            longest_pause: Duration::ZERO,
+            is_interrupted: false,
+        }
+    }
+
+    /// The time since the start of the schedule.
+    pub(super) fn seconds(&self, anchor: &Anchor) -> Option<f64> {
+        Some((anchor.since_us(anchor.now_us()) - self.start_us?) as f64 / 1e6)
+    }
+
+    /// Reads events until the processes are `done`, for `limit` at most. `None` if one of them fails.
+    pub(super) async fn listen(&mut self, limit: Duration, done: fn(&Roles) -> bool) -> Option<()> {
+        let listening = async {
+            while !done(&self.roles) {
+                match self.roles.next().await {
+                    (index, Ok(Said::Event(event))) => self.event(index, event).ok()?,
+                    (index, Ok(Said::Ended(status))) => self.roles.0[index].ended(status).ok()?,
+                    (_, Err(_)) => return None,
+                }
+            }
+            Some(())
+        };
+        timeout(limit, listening).await.unwrap_or(Some(()))
+    }
+
+    pub(super) fn trend(&self, run: &RunArgs) -> Trend {
+        // The commits of a consumer that is still behind after its pause are left out, so the rest says too little.
+        if self.timeline.is_paused_while_sending() {
+            return Trend::Unknown;
+        }
+        let all = self.roles.lateness(run);
+        let from_seconds = self.start_us.unwrap_or(0) as f64 / 1e6 + run.warmup_seconds.unwrap_or(0.0);
+        match Lateness::trend(&all, from_seconds) {
+            // The commits that an interruption didn't wait for are the late ones.
+            Trend::Level if self.is_interrupted && self.roles.0.iter().any(|one| one.is_asked_to_end) => {
+                Trend::Unknown
+            }
+            trend => trend,
+        }
+    }
+
+    pub(super) fn event(&mut self, index: usize, event: Event) -> Result<(), Problem> {
+        let is_replaced = matches!(event, Event::Failed { .. }) && self.roles.is_replaced(index);
+        let process = &mut self.roles.0[index];
+        match event {
+            Event::Progress { messages, unanswered_seconds } => {
+                process.messages = messages;
+                process.unanswered =
+                    Duration::try_from_secs_f64(unanswered_seconds).unwrap_or(process.unanswered);
+            }
+            Event::Produced(account) => process.account = Some(Account::Produced(account)),
+            Event::Consumed(account) => process.account = Some(Account::Consumed(account)),
+            Event::LostLease { loss, consumed } => {
+                (process.lost_lease, process.account) = (Some(loss), Some(Account::Consumed(consumed)));
+            }
+            Event::Failed { .. } if is_replaced => {}
+            Event::Failed { error, exit_code, .. } => return Err(failure(&error, exit_code)),
+            Event::Sent(interval) => {
+                process.interval = Some(interval.index);
+                self.timeline.sent(*interval);
+            }
+            Event::Received(interval) => {
+                process.interval = Some(interval.index);
+                self.timeline.received(usize::from(process.number - 1), interval);
+            }
+            Event::Limited(limits) => self.kafka_limits = self.kafka_limits.and(limits),
+            Event::Loads(loads) => process.loads = Some(loads),
+            Event::Lateness { commits } => process.commits = commits,
+            Event::Mark(mark) => self.marks.push(mark),
+            Event::Maintained(round) => self.retention.push(round),
+            Event::Ready | Event::Preloaded { .. } | Event::Checkpointed { .. } | Event::Subscription(_) => {}
+        }
+        if let Some(interval) = self.roles.reported_by_all() {
+            self.timeline.close_through(interval);
+        }
+        Ok(())
+    }
+}
