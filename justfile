@@ -57,10 +57,6 @@ bench-code *flags="":
     cargo build --release --config profile.release.package.s3mq.strip=false
     scripts/code_cost.py {{flags}}
 
-# Times of the hot pieces, one by one (Criterion)
-bench-hot *flags="":
-    cargo bench -p s3mq-hot -- {{flags}}
-
 # Fuzz everything that is read from outside, a minute a target; or one target, for so many seconds. Compiles deltalake once more
 fuzz target="all" seconds="60":
     scripts/fuzz.sh {{target}} {{seconds}}

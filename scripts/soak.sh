@@ -31,6 +31,6 @@ step scripts/semver.sh
 step cargo build --release --features kafka
 step scripts/with-kafka.sh --brokers 3 "$python" scripts/kafka_soak.py killed frozen
 step scripts/with-kafka.sh "$python" scripts/kafka_soak.py distant quota strict
-step cargo clippy --release -p s3mq-hot -p s3mq-code-cost --all-targets -- -D warnings
+step cargo clippy --release -p s3mq-code-cost --all-targets -- -D warnings
 
 [ ${#failed[@]} = 0 ] || { printf 'failed: %s\n' "${failed[@]}" >&2; exit 1; }

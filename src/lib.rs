@@ -8,8 +8,6 @@ mod compat;
 pub mod exit;
 #[doc(hidden)]
 pub mod fuzz;
-#[doc(hidden)]
-pub mod hot;
 mod input;
 mod launch;
 pub mod measure;

@@ -1,6 +1,6 @@
 //! The stamp at the start of a message.
 
-use s3mq::hot::due_us;
+use s3mq::fuzz::due_us;
 
 /// The stamp is what a simple reader makes of it.
 pub fn check(message: &[u8]) {

@@ -1,7 +1,7 @@
 //! Data files.
 
 use bytes::Bytes;
-use s3mq::hot::decode;
+use s3mq::fuzz::decode;
 
 use super::memory::max_bytes;
 

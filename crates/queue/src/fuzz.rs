@@ -2,8 +2,28 @@
 
 use std::fmt::Debug;
 
+use arrow_array::Array;
+use bytes::Bytes;
+
+use crate::data::columns::Layout;
+use crate::data::parquet_file;
 use crate::log::entry::{Entry, StoredFile, commit_of_end, commit_of_files};
 use crate::table::access::Access;
+
+/// Decodes a data file completely and returns its number of messages.
+pub fn decode(file: Bytes) -> Result<usize, String> {
+    const PART_BYTES: usize = 64 << 20;
+    let mut decoder =
+        parquet_file::open(file, None, &Layout { key: None, ..Layout::OURS })?.decoder(0, PART_BYTES);
+    let mut messages = 0;
+    loop {
+        let part = decoder.next_part()?;
+        messages += part.chunks.iter().map(|chunk| chunk.data.len()).sum::<usize>();
+        if part.is_last {
+            return Ok(messages);
+        }
+    }
+}
 
 /// A log entry, parsed as a consumer parses it.
 #[derive(Debug)]
@@ -55,5 +75,18 @@ impl LogEntry {
             })
         });
         Some(commit_of_files((*commit_id)?, (*commit_sent_us)?, &files.collect::<Option<Vec<_>>>()?))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn decodes_all_pages_of_a_file() {
+        for messages in [1_000, 100_000] {
+            let batch = (0..messages).map(|_| "1724403133.066217").collect();
+            assert_eq!(decode(parquet_file::encode(batch, 0, 0, Default::default()).unwrap()), Ok(messages));
+        }
     }
 }

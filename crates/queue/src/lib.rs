@@ -34,8 +34,6 @@ mod data;
 mod error;
 #[doc(hidden)]
 pub mod fuzz;
-#[doc(hidden)]
-pub mod hot;
 mod lease;
 mod log;
 mod produce;

@@ -5,7 +5,6 @@
 //! handed over late, with the stamps of the schedule: a consumer sees the wait as latency.
 
 mod cutter;
-pub(crate) mod hot;
 mod pacer;
 mod timeline;
 

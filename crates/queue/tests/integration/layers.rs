@@ -15,7 +15,7 @@ const LAYERS: &[&[&str]] = &[
     &["subscription"],
     &["retention"],
     &["queue"],
-    &["lib", "compat", "fuzz", "hot", "simulation"],
+    &["lib", "compat", "fuzz", "simulation"],
 ];
 
 /// Names of `compat` that can be reached without importing it.
