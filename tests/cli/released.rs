@@ -21,9 +21,6 @@ mod programs {
     #[path = "47941dd/examples/consumer.rs"] mod second_consumer;
     #[path = "47941dd/examples/producer.rs"] mod second_producer;
     #[path = "47941dd/examples/subscription.rs"] mod second_subscription;
-    #[path = "1f31d85/examples/consumer.rs"] mod third_consumer;
-    #[path = "1f31d85/examples/producer.rs"] mod third_producer;
-    #[path = "1f31d85/examples/subscription.rs"] mod third_subscription;
     #[path = "1f31d85/types.rs"] mod third_types;
     #[path = "4ea5684/examples/quickstart.rs"] mod fourth_quickstart;
     #[path = "4ea5684/examples/subscription.rs"] mod fourth_subscription;
