@@ -16,8 +16,8 @@ use tokio::time::{Instant, sleep, timeout};
 use super::client::{
     Client, RETRY_PAUSE, Refusal, TIMEOUT, advice, blocking, cannot, code_of, is_refusal, lock,
 };
-use super::create::create_topic;
 use super::names::PREFIX;
+use super::native::create_topic;
 use super::settings::Settings;
 use crate::exit::Failure;
 use crate::model::kafka::KafkaInfo;

@@ -5,11 +5,11 @@
 mod admin;
 mod client;
 mod commands;
-mod create;
 mod fetchers;
 mod inspect;
 mod limits;
 mod names;
+mod native;
 mod partitions;
 mod progress;
 mod properties;

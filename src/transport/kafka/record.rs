@@ -11,15 +11,13 @@
 //! | 8 | only with `--payload-file`: the due time, in Unix microseconds |
 
 use std::ffi::CStr;
-use std::ptr;
 
 use rdkafka::Message;
-use rdkafka::bindings::{rd_kafka_header_get_last, rd_kafka_message_headers};
 use rdkafka::message::{BorrowedMessage, Header, OwnedHeaders};
-use rdkafka::types::RDKafkaRespErr::RD_KAFKA_RESP_ERR_NO_ERROR as NO_ERROR;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::native::header;
 use crate::model::events::ProducerEpoch;
 use crate::transport::{Batch, Delivery, Head};
 
@@ -75,7 +73,7 @@ impl Tag {
 
     /// `None` for the record of another program.
     pub(super) fn of(record: &BorrowedMessage<'_>) -> Option<Self> {
-        let (run, bytes) = our_header(record)?.split_first_chunk()?;
+        let (run, bytes) = header(record, C_HEADER)?.split_first_chunk()?;
         let (producer, bytes) = bytes.split_first_chunk()?;
         let (drawn, bytes) = bytes.split_first_chunk()?;
         let (number, bytes) = bytes.split_first_chunk()?;
@@ -86,17 +84,6 @@ impl Tag {
             kind: *[Kind::Message, Kind::Begin, Kind::End].get(usize::from(number[0]))?,
             due_us: bytes.first_chunk().map(|us| i64::from_be_bytes(*us)),
         })
-    }
-}
-
-#[allow(unsafe_code, reason = "rdkafka's own access to headers panics at a name that isn't UTF-8")]
-fn our_header<'a>(record: &'a BorrowedMessage<'_>) -> Option<&'a [u8]> {
-    let (mut headers, mut value, mut size) = (ptr::null_mut(), ptr::null(), 0);
-    // SAFETY: each pointer is used only after the call that sets it has succeeded. The record owns what they point to.
-    unsafe {
-        let is_there = rd_kafka_message_headers(record.ptr(), &mut headers) == NO_ERROR
-            && rd_kafka_header_get_last(headers, C_HEADER.as_ptr(), &mut value, &mut size) == NO_ERROR;
-        (is_there && !value.is_null()).then(|| std::slice::from_raw_parts(value.cast(), size))
     }
 }
 

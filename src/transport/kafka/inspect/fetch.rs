@@ -12,10 +12,10 @@ use rdkafka::consumer::{BaseConsumer, Consumer, DefaultConsumerContext};
 use rdkafka::error::RDKafkaErrorCode as Code;
 use tokio::time::Instant;
 
-use super::request::{Queue, check, slice, text};
 use crate::exit::Failure;
 use crate::profile::{Mark, Record, Stretch};
 use crate::transport::kafka::client::{Client, TIMEOUT};
+use crate::transport::kafka::native::{Queue, check, slice, text};
 use crate::transport::kafka::settings::Settings;
 
 const PROPERTIES: [(&str, &str); 11] = [

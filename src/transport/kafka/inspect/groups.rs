@@ -8,10 +8,10 @@ use rdkafka::{Offset, bindings as c};
 use tokio::time::Instant;
 
 use super::Inspector;
-use super::request::{Request, array, check_error, slice, text};
 use crate::profile::{Group, Groups};
 use crate::transport::kafka::client::TIMEOUT;
 use crate::transport::kafka::names::is_bench_group;
+use crate::transport::kafka::native::{Request, array, check_error, slice, text};
 
 const IN_FLIGHT: usize = 50;
 

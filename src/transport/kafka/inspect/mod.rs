@@ -7,7 +7,6 @@
 
 mod fetch;
 mod groups;
-mod request;
 
 use std::ffi::CString;
 use std::ops::Range;
@@ -22,11 +21,11 @@ use tokio::time::Instant;
 use super::Cluster;
 use super::admin::{Admin, Probe};
 use super::client::{Client, RETRY_PAUSE, TIMEOUT, cannot, code_of, is_refusal};
+use super::native::{Request, array, check};
 use crate::exit::Failure;
 use crate::profile::{Groups, Mark, Shape, Source, Stretch};
 
 use fetch::Fetcher;
-use request::{Request, array};
 
 /// The look-ups that are sent at once. A broker answers one request after the other, and each must not time out.
 const LOOKUPS_IN_FLIGHT: usize = 200;
@@ -100,7 +99,7 @@ impl Inspector {
             unsafe {
                 for info in array(|count| c::rd_kafka_ListOffsets_result_infos(answer.event(), count)) {
                     let found = &*c::rd_kafka_ListOffsetsResultInfo_topic_partition(*info);
-                    request::check(found.err)?;
+                    check(found.err)?;
                     let time_ms = c::rd_kafka_ListOffsetsResultInfo_timestamp(*info);
                     let mark = marks.get_mut(found.partition as usize).ok_or(Code::BadMessage)?;
                     *mark = Some((found.offset >= 0).then_some(Mark { offset: found.offset, time_ms }));

@@ -1,15 +1,19 @@
-//! Requests of librdkafka's admin interface, of which several can be on their way, and the queues that bring events.
+//! What rdkafka lacks of librdkafka's C interface: admin requests, of which several can be on their way, the queues that
+//! bring events, and headers of any name.
 
-use std::ffi::{CStr, c_char};
+#![allow(unsafe_code, reason = "rdkafka doesn't have these calls")]
+
+use std::ffi::{CStr, CString, c_char};
 use std::marker::PhantomData;
-use std::ptr::null_mut;
+use std::ptr::{null, null_mut};
 
 use rdkafka::admin::AdminClient;
 use rdkafka::bindings as c;
 use rdkafka::client::DefaultClientContext;
 use rdkafka::error::RDKafkaErrorCode as Code;
+use rdkafka::message::BorrowedMessage;
 
-use crate::transport::kafka::client::TIMEOUT;
+use super::client::{Refusal, TIMEOUT};
 
 pub(super) struct Queue<'a>(pub(super) *mut c::rd_kafka_queue_t, PhantomData<&'a ()>);
 
@@ -54,7 +58,7 @@ impl<'a> Request<'a> {
     /// `call` gets the client, the options and the queue for the answer.
     pub(super) fn send(
         admin: &'a AdminClient<DefaultClientContext>,
-        call: impl FnOnce(*mut c::rd_kafka_t, *const c::rd_kafka_AdminOptions_t, *mut c::rd_kafka_queue_t),
+        call: impl FnOnce(*mut c::rd_kafka_t, *mut c::rd_kafka_AdminOptions_t, *mut c::rd_kafka_queue_t),
     ) -> Self {
         let (client, queue) = (admin.inner().native_ptr(), Queue::of(admin.inner()));
         // SAFETY: a request copies its options, and an error needs no buffer of size 0.
@@ -72,6 +76,55 @@ impl<'a> Request<'a> {
         let answer = self.0.next(2 * TIMEOUT.as_millis() as i32).ok_or(Code::OperationTimedOut)?;
         // SAFETY: the event exists.
         check(unsafe { c::rd_kafka_event_error(answer.0) }).map(|()| answer)
+    }
+}
+
+/// Blocks until the broker has answered. Only asks whether it could, if `is_trial`. rdkafka drops the words of a refusal, and
+/// only they say what a policy wants.
+pub(super) fn create_topic(
+    admin: &AdminClient<DefaultClientContext>,
+    name: &str,
+    (partitions, replicas): (usize, usize),
+    is_trial: bool,
+) -> Result<(), Refusal> {
+    let name = CString::new(name).map_err(|_| Code::InvalidTopic)?;
+    // SAFETY: errors need no buffer of size 0. The request copies the topic, and its answer owns the results and their texts.
+    unsafe {
+        let mut topic =
+            c::rd_kafka_NewTopic_new(name.as_ptr(), partitions as i32, replicas as i32, null_mut(), 0);
+        if topic.is_null() {
+            return Err(Code::InvalidArgument.into());
+        }
+        c::rd_kafka_NewTopic_set_config(topic, c"cleanup.policy".as_ptr(), c"delete".as_ptr());
+        let request = Request::send(admin, |client, options, queue| {
+            c::rd_kafka_AdminOptions_set_operation_timeout(
+                options,
+                TIMEOUT.as_millis() as i32,
+                null_mut(),
+                0,
+            );
+            c::rd_kafka_AdminOptions_set_validate_only(options, is_trial.into(), null_mut(), 0);
+            c::rd_kafka_CreateTopics(client, &mut topic, 1, options, queue);
+        });
+        c::rd_kafka_NewTopic_destroy(topic);
+        let answer = request.answer()?;
+        let results = array(|count| c::rd_kafka_CreateTopics_result_topics(answer.0, count));
+        let result = *results.first().ok_or(Code::BadMessage)?;
+        check(c::rd_kafka_topic_result_error(result)).map_err(|code| {
+            let said = text(c::rd_kafka_topic_result_error_string(result)).to_string_lossy();
+            Refusal { code, said: said.trim().replace(char::is_control, " ") }
+        })
+    }
+}
+
+/// The value of a record's last header with this name. rdkafka's own access panics at a name that isn't UTF-8.
+pub(super) fn header<'a>(record: &'a BorrowedMessage<'_>, name: &CStr) -> Option<&'a [u8]> {
+    let (mut headers, mut value, mut size) = (null_mut(), null(), 0);
+    // SAFETY: each pointer is used only after the call that sets it has succeeded. The record owns what they point to.
+    unsafe {
+        check(c::rd_kafka_message_headers(record.ptr(), &mut headers)).ok()?;
+        check(c::rd_kafka_header_get_last(headers, name.as_ptr(), &mut value, &mut size)).ok()?;
+        slice(value.cast(), size)
     }
 }
 
