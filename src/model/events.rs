@@ -213,6 +213,7 @@ pub struct ProducerTimes {
 
 /// What one producer did, or several together.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(test, derive(Default))]
 pub struct ProducerSummary {
     /// Messages it was asked to send; with `--rate max` and a time, those it sent.
     pub planned: u64,
@@ -276,6 +277,7 @@ pub struct ProducerSummary {
 /// Why a consumer ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
+#[cfg_attr(test, derive(Default))]
 pub enum Ended {
     /// The number of `--expected-messages` was reached.
     Expected,
@@ -286,6 +288,7 @@ pub enum Ended {
     /// No first message came within `--wait-timeout-seconds`.
     WaitTimeout,
     /// No further message came within `--drain-timeout-seconds`.
+    #[cfg_attr(test, default)]
     DrainTimeout,
     /// SIGINT or SIGTERM.
     Interrupted,
@@ -323,6 +326,7 @@ pub struct Consumed {
 
 /// What one consumer received, or several together.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(test, derive(Default))]
 pub struct ConsumerSummary {
     /// Why the consumer ended.
     pub ended: Ended,

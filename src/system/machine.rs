@@ -14,6 +14,7 @@ pub use s3mq_system::reuse_memory;
 
 /// The resources that a process has used since its start.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[cfg_attr(test, derive(Default))]
 pub struct ResourceUsage {
     /// Processor time of all its threads, user and system, in seconds.
     pub cpu_seconds: f64,
