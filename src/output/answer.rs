@@ -5,7 +5,7 @@ mod tests;
 
 use std::path::Path;
 
-use super::table::max_width;
+use super::table::{grid, max_width};
 use crate::analysis::{Answer, MAX_COLUMNS, Sentences, Table, wrapped};
 
 /// The columns that a table can do without if it is too wide, in this order.
@@ -32,22 +32,5 @@ fn lines(table: &Table, max_width: usize) -> Vec<String> {
             *name = std::iter::once('…').chain(name.chars().skip(excess + 1)).collect();
         }
     }
-    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
-    let mut columns = Vec::from_iter((0..table.head.len()).map(|column| (column, width(column))));
-    let is_wide = |columns: &[(usize, usize)]| {
-        columns.iter().map(|(_, width)| width + 2).sum::<usize>() > max_width + 2
-    };
-    for name in DISPENSABLE {
-        if is_wide(&columns) {
-            columns.retain(|&(column, _)| table.head[column] != name);
-        }
-    }
-    let line = |row: &Vec<String>| {
-        let cells = columns.iter().map(|&(column, width)| match table.head[column].as_str() {
-            "" | "verdict" | "a month" | "on Kafka" => format!("{:<width$}", row[column]),
-            _ => format!("{:>width$}", row[column]),
-        });
-        Vec::from_iter(cells).join("  ").trim_end().to_owned()
-    };
-    rows.iter().map(line).collect()
+    grid(&rows, &DISPENSABLE, &["", "verdict", "a month", "on Kafka"], max_width).0
 }

@@ -3,7 +3,7 @@
 use super::table::{Row, aligned, or_dash, percentile_ms};
 use crate::model::config::RunArgs;
 use crate::model::events::{ConsumerSummary, ProducerSummary};
-use crate::model::result::StepReport;
+use crate::model::result::{Process, StepReport};
 use crate::model::role::Kind;
 use crate::model::units::grouped;
 
@@ -22,45 +22,30 @@ pub(crate) fn process_table(run: &RunArgs, steps: &[StepReport]) -> String {
 }
 
 fn rows(run: &RunArgs, step: &StepReport) -> impl Iterator<Item = Row> {
-    let producers = step.producers.iter().map(|producer| {
-        producer_row(
-            &Kind::Producer.name_in(run, producer.number),
-            producer.table.to_string(),
-            &producer.account.summary,
-        )
-    });
-    let consumers = step.consumers.iter().map(|consumer| {
-        consumer_row(
-            &Kind::Consumer.name_in(run, consumer.number),
-            consumer.table.to_string(),
-            &consumer.account.summary,
-        )
-    });
-    let all = || "all".to_owned();
+    let mut rows = Vec::new();
+    for Process { number, table, account, .. } in &step.producers {
+        rows.push(producer_row(&Kind::Producer.name_in(run, *number), table, &account.summary));
+    }
+    rows.push(producer_row("producers", "all", &step.producer));
+    for Process { number, table, account, .. } in &step.consumers {
+        rows.push(consumer_row(&Kind::Consumer.name_in(run, *number), table, &account.summary));
+    }
     // A single subscription has the row of all consumers.
-    let subscriptions = step.subscriptions.iter().filter(|_| step.subscriptions.len() > 1);
-    producers
-        .chain([producer_row("producers", all(), &step.producer)])
-        .chain(consumers)
-        .chain(
-            subscriptions
-                .map(move |one| consumer_row(&format!("consumers ({})", one.name), all(), &one.summary)),
-        )
-        .chain([consumer_row("consumers", all(), &step.consumer)])
+    for one in step.subscriptions.iter().filter(|_| step.subscriptions.len() > 1) {
+        rows.push(consumer_row(&format!("consumers ({})", one.name), "all", &one.summary));
+    }
+    rows.into_iter().chain([consumer_row("consumers", "all", &step.consumer)])
 }
 
-fn producer_row(name: &str, table: String, producer: &ProducerSummary) -> Row {
-    let counts = [producer.committed, producer.commits, producer.conflicts].map(grouped);
-    row(name, table, counts, [None, None])
+fn producer_row(name: &str, table: impl ToString, producer: &ProducerSummary) -> Row {
+    let [messages, commits, conflicts] =
+        [producer.committed, producer.commits, producer.conflicts].map(grouped);
+    row(name, table, [Some(messages), Some(commits), Some(conflicts), None, None])
 }
 
-fn consumer_row(name: &str, table: String, consumer: &ConsumerSummary) -> Row {
-    row(
-        name,
-        table,
-        [grouped(consumer.received), or_dash(None), or_dash(None)],
-        consumer_latencies_ms(consumer),
-    )
+fn consumer_row(name: &str, table: impl ToString, consumer: &ConsumerSummary) -> Row {
+    let [p50, p99] = consumer_latencies_ms(consumer);
+    row(name, table, [Some(grouped(consumer.received)), None, None, p50, p99])
 }
 
 /// The p50 and the p99, if anything was measured.
@@ -72,15 +57,8 @@ pub(super) fn consumer_latencies_ms(consumer: &ConsumerSummary) -> [Option<Strin
     percentiles.map_or([None, None], |percentiles| percentiles.map(Some))
 }
 
-fn row(name: &str, table: String, counts: [String; 3], percentiles: [Option<String>; 2]) -> Row {
-    let ([messages, commits, conflicts], [p50, p99]) = (counts, percentiles.map(or_dash));
-    vec![
-        ("process", name.to_owned()),
-        ("table", table),
-        ("messages", messages),
-        ("commits", commits),
-        ("conflicts", conflicts),
-        ("p50 ms", p50),
-        ("p99 ms", p99),
-    ]
+fn row(name: &str, table: impl ToString, figures: [Option<String>; 5]) -> Row {
+    let figures =
+        ["messages", "commits", "conflicts", "p50 ms", "p99 ms"].into_iter().zip(figures.map(or_dash));
+    [("process", name.to_owned()), ("table", table.to_string())].into_iter().chain(figures).collect()
 }

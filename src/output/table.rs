@@ -200,28 +200,37 @@ pub(super) fn max_width() -> usize {
 
 fn aligned_within(rows: Vec<Row>, dispensable: &[&str], max_width: usize) -> String {
     let Some(first) = rows.first() else { return String::new() };
-    let mut columns: Vec<_> = (0..first.len())
-        .map(|column| {
-            let widths =
-                rows.iter().map(|row| row[column].0.chars().count().max(row[column].1.chars().count()));
-            (column, widths.max().unwrap_or(0))
-        })
-        .collect();
-    let mut dispensable = dispensable.iter();
-    while columns.iter().map(|(_, width)| width + 2).sum::<usize>() > max_width.saturating_add(2) {
-        let Some(name) = dispensable.next() else { break };
-        columns.retain(|(column, _)| first[*column].0 != *name);
+    let head = Vec::from_iter(first.iter().map(|(name, _)| (*name).to_owned()));
+    let cells = rows.into_iter().map(|row| row.into_iter().map(|(_, cell)| cell).collect());
+    let (lines, is_whole) =
+        grid(&Vec::from_iter(std::iter::once(head).chain(cells)), dispensable, &[], max_width);
+    lines.join("\n") + if is_whole { "\n" } else { "\n(summary.csv has all columns)\n" }
+}
+
+/// The lines of `rows`, of which the first has the names of the columns, and whether all columns fit. Those named in `left`
+/// are aligned left.
+pub(super) fn grid(
+    rows: &[Vec<String>],
+    dispensable: &[&str],
+    left: &[&str],
+    max_width: usize,
+) -> (Vec<String>, bool) {
+    let head = &rows[0];
+    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
+    let mut columns = Vec::from_iter((0..head.len()).map(|column| (column, width(column))));
+    for name in dispensable {
+        if columns.iter().map(|(_, width)| width + 2).sum::<usize>() > max_width.saturating_add(2) {
+            columns.retain(|&(column, _)| head[column] != *name);
+        }
     }
-    let line = |cell: &dyn Fn(usize) -> String| {
-        let cells = columns.iter().map(|&(column, width)| format!("{:>width$}", cell(column)));
-        cells.collect::<Vec<_>>().join("  ").trim_end().to_owned() + "\n"
+    let line = |row: &Vec<String>| {
+        let cells = columns.iter().map(|&(column, width)| match left.contains(&head[column].as_str()) {
+            true => format!("{:<width$}", row[column]),
+            false => format!("{:>width$}", row[column]),
+        });
+        Vec::from_iter(cells).join("  ").trim_end().to_owned()
     };
-    let mut text = line(&|column| first[column].0.to_owned());
-    text.extend(rows.iter().map(|row| line(&|column| row[column].1.clone())));
-    if columns.len() < first.len() {
-        text.push_str("(summary.csv has all columns)\n");
-    }
-    text
+    (rows.iter().map(line).collect(), columns.len() == head.len())
 }
 
 pub(super) fn or_dash(text: Option<String>) -> String {
