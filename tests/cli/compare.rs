@@ -15,7 +15,7 @@ fn two_sets(bench: &Finished, factor: f64) {
     for set in ["before", "after"] {
         for run in 1..=5 {
             fs::create_dir_all(bench.path(&format!("{set}/{run}"))).unwrap();
-            let mut result: Value = serde_json::from_str(&bench.read("benchmark-results/3000.json")).unwrap();
+            let mut result = bench.result(3000);
             // Runs differ by themselves.
             let factor = if set == "after" { factor } else { 1.0 } * (1.0 + 0.01 * f64::from(run));
             for percentile in result["result"]["consumer"]["percentiles"].as_array_mut().unwrap() {
@@ -84,7 +84,7 @@ fn what_is_not_known_of_every_run_is_no_pass() {
     let compare =
         |options: &str| s3mq(&format!("compare before after {options}")).in_directory_of(&bench).run();
     let change = |run: &str, pointer: &str, value: Value| {
-        let mut result: Value = serde_json::from_str(&bench.read(&format!("{run}/3000.json"))).unwrap();
+        let mut result = bench.json(&format!("{run}/3000.json"));
         *result.pointer_mut(pointer).unwrap() = value;
         fs::write(bench.path(&format!("{run}/3000.json")), result.to_string()).unwrap();
     };
@@ -163,7 +163,7 @@ fn a_repeated_bench_is_a_set_and_can_be_held_against_another() {
 fn a_baseline_that_lacks_later_settings_is_compared_and_one_with_other_values_is_not() {
     let bench = s3mq(BENCH).run();
     let compare = |change: fn(&mut serde_json::Map<String, Value>)| {
-        let mut result: Value = serde_json::from_str(&bench.read("benchmark-results/3000.json")).unwrap();
+        let mut result = bench.result(3000);
         result["run"]["poll"] = "adaptive".into();
         result["run"]["begun"] = "2026-01-01T00:00:00Z".into();
         change(result["run"].as_object_mut().unwrap());

@@ -21,7 +21,7 @@ fn options_come_from_a_file_and_a_flag_goes_before_it() {
     let line: Value = serde_json::from_str(&finished.stdout).unwrap();
     finished.check(line["message_bytes"] == 200 && line["planned"] == 2000, &line);
     finished.check(line["p50"].is_number() && line["verdict"] == "sustained", &line);
-    let result: Value = serde_json::from_str(&finished.read("benchmark-results/1000.json")).unwrap();
+    let result = finished.result(1000);
     finished.check(result["run"]["tags"]["network"] == "10G", "tags");
 
     // A range on the command line excludes the rate of the file.

@@ -6,7 +6,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use rustix::process::Signal;
-use serde_json::Value;
 
 use crate::harness::by;
 use crate::processes::{children, wait_for, zombies_of};
@@ -144,7 +143,7 @@ fn the_memory_limit_in_a_control_group_is_the_machines() {
         let fits = run("bench --rate 200 --seconds-to-stream 1 --autocommit-duration-ms 50 --quiet");
         let finished = fits.env("PATH", "/usr/bin:/bin").run();
         finished.exits(0);
-        let result: Value = serde_json::from_str(&finished.read("benchmark-results/200.json")).unwrap();
+        let result = finished.result(200);
         let memory = result["run"]["machine"]["memory_bytes"].as_u64();
         finished.check(memory == Some(LIMIT), format_args!("{memory:?}"));
     }
@@ -158,7 +157,7 @@ fn a_quota_that_runs_out_in_a_control_group_is_said() {
     let command = "bench --rate 1M --seconds-to-stream 5 --autocommit-duration-ms 50 --quiet";
     let finished = by(&["sh", "-c", &enter, S3MQ], command).env("PATH", "/usr/bin:/bin").run();
     finished.exits(0).check(finished.stdout.contains("slow client"), "the verdict");
-    let result: Value = serde_json::from_str(&finished.read("benchmark-results/1000000.json")).unwrap();
+    let result = finished.result(1000000);
     let consumer = &result["result"]["consumer"]["resources"];
     finished
         .check(consumer["cpu_quota"] == 0.2 && consumer["throttled_share"].as_f64() > Some(0.05), consumer);

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::gateway::{Gateway, refusal};
 use crate::harness::{Finished, S3mq, at_once};
-use crate::processes::{children, wait_for};
+use crate::processes::children;
 use crate::store::{ACCESS_KEY, SECRET_KEY, Store};
 
 /// None of these is retried for the ten minutes that retrying is allowed.
@@ -30,10 +30,7 @@ fn expire_in_the_second_rate(status: &'static str, of: fn(&str) -> bool) -> Fini
          --warmup-seconds 0 --retry-timeout-seconds 600 --quiet",
     );
     let bench = bench.env("MINIO_S3_ENDPOINT", &gateway.endpoint()).spawn();
-    wait_for("rows of the second rate", || {
-        let text = fs::read_to_string(bench.path("benchmark-results/200.csv.partial")).ok()?;
-        (text.lines().count() > 1).then_some(())
-    });
+    bench.wait_for_rows("benchmark-results/200.csv");
     let roles = children(bench.pid());
     expired.store(true, SeqCst);
     let finished = bench.finish_within(AT_ONCE);
@@ -125,10 +122,7 @@ fn credentials_are_renewed_while_a_run_goes_on() {
          --autocommit-duration-ms 100 --quiet --endpoint",
     );
     let bench = with_process(bench.arg(store.endpoint()), 3).env("RUST_LOG", "trace").spawn();
-    wait_for("rows", || {
-        let text = fs::read_to_string(bench.path("benchmark-results/100.csv.partial")).ok()?;
-        (text.lines().count() > 1).then_some(())
-    });
+    bench.wait_for_rows("benchmark-results/100.csv");
     let before = calls(&bench.path("calls"));
     let finished = bench.finish();
     finished.exits(0);

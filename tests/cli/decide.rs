@@ -127,8 +127,7 @@ fn where_group_commit_is_the_default_tune_tries_without_it_too() {
         let tune = s3mq(&format!("tune --rate 60 --quiet --duration 2 --commit-intervals 400 {flags}")).run();
         assert_eq!(tune.files().iter().filter(|name| name.ends_with("/60.json")).count(), tried, "{flags}");
         for (name, is_on) in [("400ms", true), ("400ms-no-group", false)].into_iter().take(tried) {
-            let file: Value =
-                serde_json::from_str(&tune.read(&format!("tune-results/{name}/60.json"))).unwrap();
+            let file = tune.json(&format!("tune-results/{name}/60.json"));
             assert_eq!(file["run"]["group_commit"], is_on, "{flags}: {name}");
         }
     }
@@ -168,7 +167,7 @@ fn an_undecided_choice_is_confirmed_by_a_longer_run() {
         "the answer",
     );
     for (name, is_confirmed) in [("100ms", false), ("500ms", true)] {
-        let file: Value = serde_json::from_str(&tune.read(&format!("tune-results/{name}/200.json"))).unwrap();
+        let file = tune.json(&format!("tune-results/{name}/200.json"));
         assert_eq!(file["result"]["producer"]["planned"].as_u64() > Some(2_000), is_confirmed, "{name}");
     }
     let report = s3mq("report --markdown tune-results").in_directory_of(&tune).run();

@@ -3,7 +3,6 @@
 use std::net::TcpListener;
 
 use rustix::process::Signal;
-use serde_json::Value;
 
 use crate::gateway::{AUTHORITY, Gateway, answer, refusal, tls_door, tls_door_on};
 use crate::harness::{Finished, S3mq, s3mq};
@@ -125,7 +124,7 @@ fn an_unchecked_certificate_is_said_loudly() {
         finished.check(said != is_checkpoint, "what it says of --insecure");
     }
     let bench = &all[1];
-    let result: Value = serde_json::from_str(&bench.read("benchmark-results/100.json")).unwrap();
+    let result = bench.result(100);
     let place = result["run"]["store"].as_str().unwrap();
     bench.check(place.ends_with(", certificates not checked"), place);
     bench.check(bench.stdout.lines().next().unwrap().contains("certificates not checked"), "the first line");

@@ -67,8 +67,7 @@ fn a_bench_over_faults_loses_nothing_and_says_what_fired() {
     );
     let finished = s3mq(BENCH).arg("--faults").arg(&path).run();
     finished.exits(0);
-    let result =
-        &serde_json::from_str::<Value>(&finished.read("benchmark-results/500.json")).unwrap()["result"];
+    let result = &finished.result(500)["result"];
     finished.check(result["consumer"]["received"] == 1000, format_args!("not all came: {result}"));
     let faults = result["faults"].as_array().unwrap();
     let names: Vec<_> = faults.iter().map(|fault| (&fault["rule"], &fault["action"])).collect();
@@ -112,16 +111,14 @@ fn every_result_says_that_there_were_faults() {
     finished.check(first.ends_with(&format!(", {injected}")), first);
     let below = format!("\n{injected}; these are no figures of a store as it is\n");
     finished.check(finished.said().contains(&below), "it is not said below the tables");
-    let run = &serde_json::from_str::<Value>(&finished.read("benchmark-results/500.json")).unwrap()["run"];
+    let run = &finished.result(500)["run"];
     let rule = serde_json::json!({"key": "*.parquet", "probability": 0.5, "action": "delay", "delay_ms": 1});
     let rules = serde_json::json!({"file": name, "seed": 7, "rules": [rule]});
     finished.check(run["faults"] == rules, format_args!("{}", run["faults"]));
-    let summary = finished.read("benchmark-results/summary.csv");
-    let row: std::collections::BTreeMap<String, String> =
-        csv::Reader::from_reader(summary.as_bytes()).deserialize().next().unwrap().unwrap();
-    finished.check(row["faults"] == name, &summary);
-    finished.check(row["store_server"].ends_with(" (faults injected)"), &summary);
-    finished.check(row["store_model"].is_empty(), &summary);
+    let row = finished.rows("summary.csv").remove(0);
+    finished.check(row["faults"] == name, &row["faults"]);
+    finished.check(row["store_server"].ends_with(" (faults injected)"), &row["store_server"]);
+    finished.check(row["store_model"].is_empty(), &row["store_model"]);
 }
 
 #[test]
@@ -170,8 +167,7 @@ fn a_rate_that_failed_says_what_fired() {
 fn without_faults_there_are_none_in_the_result() {
     let finished = s3mq(BENCH).run();
     finished.exits(0);
-    let result =
-        &serde_json::from_str::<Value>(&finished.read("benchmark-results/500.json")).unwrap()["result"];
+    let result = &finished.result(500)["result"];
     finished.check(result["faults"] == Value::Array(Vec::new()), "there are faults");
     finished.check(!finished.stdout.contains("faults"), "the console speaks of faults");
 }
@@ -209,8 +205,7 @@ fn a_proxy_puts_faults_in_front_of_another_store() {
 
     let finished = store.s3mq(BENCH).env("MINIO_S3_ENDPOINT", &endpoint).run();
     finished.exits(0);
-    let result =
-        &serde_json::from_str::<Value>(&finished.read("benchmark-results/500.json")).unwrap()["result"];
+    let result = &finished.result(500)["result"];
     finished.check(result["consumer"]["received"] == 1000, format_args!("not all came: {result}"));
     // They are the proxy's, which the bench knows nothing of.
     finished.check(result["faults"] == Value::Array(Vec::new()), "the bench knows of faults");

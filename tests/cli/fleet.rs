@@ -63,9 +63,7 @@ fn a_fleet_gives_the_files_of_a_local_bench_and_stores_them() {
     for worker in workers.map(Running::finish) {
         worker.exits(0).check(worker.files().is_empty(), "it left files");
     }
-    let [result, expected] = [&led, &local].map(|bench| {
-        serde_json::from_str::<Value>(&bench.read("benchmark-results/200.json")).unwrap()["result"].take()
-    });
+    let [result, expected] = [&led, &local].map(|bench| bench.result(200)["result"].take());
     assert_eq!((led.received("200"), &expected["fleet"]), (json!(800), &Value::Null));
     assert!(result["producer"]["data_bytes"].as_u64() > Some(400 * 300));
     assert_eq!(led.read("benchmark-results/200.consumer-2.raw.csv").lines().count(), 401);

@@ -1,6 +1,5 @@
 //! A process that stands still: what was due meanwhile was due all the same, and the figures say so.
 
-use std::fs;
 use std::time::Duration;
 
 use rustix::process::Signal;
@@ -20,10 +19,7 @@ fn messages_that_were_due_while_the_producer_was_frozen_are_late_by_the_schedule
     let producer = wait_for("the producer", || {
         children(bench.pid()).into_iter().find(|child| child.command.contains(" producer "))
     });
-    wait_for("rows", || {
-        let text = fs::read_to_string(bench.path("benchmark-results/100.csv.partial")).ok()?;
-        (text.lines().count() > 1).then_some(())
-    });
+    bench.wait_for_rows("benchmark-results/100.csv");
     producer.signal(Signal::STOP);
     std::thread::sleep(Duration::from_secs(5));
     producer.signal(Signal::CONT);
@@ -39,7 +35,7 @@ fn messages_that_were_due_while_the_producer_was_frozen_are_late_by_the_schedule
     let late = late.count();
     finished.check((395..=600).contains(&late), format_args!("{late} messages more than a second late"));
 
-    let result: Value = serde_json::from_str(&finished.read("benchmark-results/100.json")).unwrap();
+    let result = finished.result(100);
     let at = |pointer: &str| result.pointer(pointer).and_then(Value::as_u64).unwrap();
     finished.check(at("/result/consumer/received") == 1_000, "not all came");
     let pause = result.pointer("/result/producer/resources/longest_pause_seconds").and_then(Value::as_f64);
@@ -63,10 +59,7 @@ fn a_bench_that_stood_still_says_so_and_blames_nobody_else() {
                    --warmup-seconds 0 --drain-timeout-seconds 2 --quiet";
     let benches = [s3mq(options), store.s3mq(options)].map(S3mq::spawn);
     for bench in &benches {
-        wait_for("rows", || {
-            let text = fs::read_to_string(bench.path("benchmark-results/100.csv.partial")).ok()?;
-            (text.lines().count() > 1).then_some(())
-        });
+        bench.wait_for_rows("benchmark-results/100.csv");
         bench.signal(Signal::STOP);
     }
     // Beyond the end of the sending, and of the drain.
@@ -77,7 +70,7 @@ fn a_bench_that_stood_still_says_so_and_blames_nobody_else() {
     });
     for bench in [&embedded, &beside] {
         bench.exits(0);
-        let result: Value = serde_json::from_str(&bench.read("benchmark-results/100.json")).unwrap();
+        let result = bench.result(100);
         let result = &result["result"];
         bench.check(result["bench_pause_seconds"].as_f64() > Some(8.0), "its pause is not in the result");
         bench.check(result["verdict"]["outcome"] != "collapsed", "it has collapsed");

@@ -1,5 +1,6 @@
 //! Runs `s3mq` and, when a check fails, shows everything that is needed to see what happened.
 
+use std::collections::HashMap;
 use std::ffi::OsStr;
 use std::fmt::{self, Display};
 use std::fs;
@@ -254,6 +255,17 @@ impl Running {
         }
     }
 
+    /// Whether the CSV file of a running rate, such as `benchmark-results/100.csv`, has a row.
+    pub(crate) fn has_rows(&self, name: &str) -> bool {
+        fs::read_to_string(self.path(&format!("{name}.partial"))).is_ok_and(|text| text.lines().count() > 1)
+    }
+
+    /// Waits until it has.
+    #[track_caller]
+    pub(crate) fn wait_for_rows(&self, name: &str) {
+        crate::processes::wait_for(name, || self.has_rows(name).then_some(()));
+    }
+
     /// Sends it a signal.
     pub(crate) fn signal(&self, signal: Signal) {
         let _ = kill_process(Pid::from_child(&self.child), signal);
@@ -427,12 +439,29 @@ impl Finished {
         text.unwrap()
     }
 
+    /// A JSON file in its directory.
+    #[track_caller]
+    pub(crate) fn json(&self, name: &str) -> Value {
+        serde_json::from_str(&self.read(name)).unwrap()
+    }
+
+    /// The result file of a bench at this rate.
+    #[track_caller]
+    pub(crate) fn result(&self, rate: impl Display) -> Value {
+        self.json(&format!("benchmark-results/{rate}.json"))
+    }
+
+    /// The rows of a CSV file of a bench.
+    #[track_caller]
+    pub(crate) fn rows(&self, name: &str) -> Vec<HashMap<String, String>> {
+        let text = self.read(&format!("benchmark-results/{name}"));
+        csv::Reader::from_reader(text.as_bytes()).deserialize().map(Result::unwrap).collect()
+    }
+
     /// How many messages the consumers of a bench received at this rate.
     #[track_caller]
     pub(crate) fn received(&self, rate: &str) -> Value {
-        let result: Value =
-            serde_json::from_str(&self.read(&format!("benchmark-results/{rate}.json"))).unwrap();
-        result["result"]["consumer"]["received"].clone()
+        self.result(rate)["result"]["consumer"]["received"].take()
     }
 
     /// All files below its directory, sorted.

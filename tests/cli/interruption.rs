@@ -5,7 +5,6 @@ use std::fs;
 use std::time::Duration;
 
 use rustix::process::{Signal, getpid, set_child_subreaper};
-use serde_json::Value;
 
 use crate::harness::{EARLY, Finished, Running, at_once, s3mq};
 use crate::processes::{Process, children, wait_at_most, wait_for};
@@ -41,10 +40,7 @@ impl Sweep {
             })
         };
         let (consumer, producer) = (child("consumer"), child("producer"));
-        wait_for("rows of the second rate", || {
-            let text = fs::read_to_string(bench.path("benchmark-results/400.csv.partial")).ok()?;
-            (text.lines().count() > 1).then_some(())
-        });
+        bench.wait_for_rows("benchmark-results/400.csv");
         let finished = Self::FINISHED.map(|name| (name, fs::read_to_string(bench.path(name)).unwrap()));
         Self { bench, consumer, producer, finished: finished.into() }
     }
@@ -138,14 +134,13 @@ fn a_rate_whose_consumer_gave_up_is_not_complete() {
         wait_for(role, || children(bench.pid()).into_iter().find(|child| is_role(child, role)))
     };
     let (consumer, producer) = (child("consumer"), child("producer"));
-    let rows = bench.path("benchmark-results/100.csv.partial");
-    wait_for("a row", || (fs::read_to_string(&rows).ok()?.lines().count() > 1).then_some(()));
+    bench.wait_for_rows("benchmark-results/100.csv");
     producer.signal(Signal::STOP);
     wait_for("the consumer to give up", || consumer.is_gone().then_some(()));
     producer.signal(Signal::CONT);
     let finished = bench.finish();
     finished.exits(0);
-    let result = serde_json::from_str::<Value>(&finished.read("benchmark-results/100.json")).unwrap();
+    let result = finished.result(100);
     finished.check(result["result"]["verdict"]["outcome"] == "collapsed", "the rate has not collapsed");
 }
 
@@ -293,11 +288,11 @@ fn an_interrupted_search_or_set_of_runs_keeps_what_is_finished() {
 #[test]
 fn an_interruption_gives_the_figures_so_far_and_leaves_the_earlier_answer() {
     let commands = [
-        ("bench --rate 1000 --duration 50", "1000.csv.partial"),
-        ("bench --rate 1000 --duration auto --slo p99.9<60s --percentiles 50,99,99.9", "1000.csv.partial"),
-        ("bench --rate 1000 --duration 50 --repeat 2", "1/1000.csv.partial"),
-        ("tune --rate 1000 --duration 50 --commit-intervals 100,200", "100ms/1000.csv.partial"),
-        ("capacity --duration 50", "1000.csv.partial"),
+        ("bench --rate 1000 --duration 50", "1000.csv"),
+        ("bench --rate 1000 --duration auto --slo p99.9<60s --percentiles 50,99,99.9", "1000.csv"),
+        ("bench --rate 1000 --duration 50 --repeat 2", "1/1000.csv"),
+        ("tune --rate 1000 --duration 50 --commit-intervals 100,200", "100ms/1000.csv"),
+        ("capacity --duration 50", "1000.csv"),
     ];
     at_once(commands, |(command, rows)| {
         let first =
@@ -306,9 +301,7 @@ fn an_interruption_gives_the_figures_so_far_and_leaves_the_earlier_answer() {
             first.exits(0).files().into_iter().map(|name| (first.read(&name), name)).collect();
         let second = s3mq(&format!("{command} --warmup-seconds 0 --quiet --output-dir out"));
         let second = second.in_directory_of(&first).spawn();
-        wait_for("rows", || {
-            (fs::read_to_string(second.path(&format!("out/{rows}"))).ok()?.lines().count() > 1).then_some(())
-        });
+        second.wait_for_rows(&format!("out/{rows}"));
         second.signal(Signal::INT);
         let second = second.finish();
         second.exits(130).complains(&["interrupted"]);
@@ -331,10 +324,7 @@ fn a_resumed_sweep_does_not_answer_with_a_later_bench_that_was_interrupted() {
     let short = format!("{sweep} --duration 1 --commit-interval 100ms");
     let first = s3mq(&short).run();
     let second = s3mq(&format!("{sweep} --duration 50")).in_directory_of(first.exits(0)).spawn();
-    wait_for("rows", || {
-        let rows = fs::read_to_string(second.path("benchmark-results/1000.csv.partial")).ok()?;
-        (rows.lines().count() > 1).then_some(())
-    });
+    second.wait_for_rows("benchmark-results/1000.csv");
     second.signal(Signal::INT);
     second.finish().exits(130);
     let resumed = s3mq(&format!("{short} --resume")).in_directory_of(&first).run();

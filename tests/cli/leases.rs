@@ -1,9 +1,6 @@
 //! A consumer of a bench that loses its lease.
 
-use std::fs;
-
 use rustix::process::Signal;
-use serde_json::Value;
 
 use crate::processes::{children, wait_for};
 use crate::store::Store;
@@ -17,10 +14,7 @@ fn a_lease_that_a_host_cannot_keep_is_reported_as_that() {
     let frozen = wait_for("the second consumer", || {
         children(bench.pid()).into_iter().find(|child| child.command.contains(" consumer 2 "))
     });
-    wait_for("its rows", || {
-        let rows = fs::read_to_string(bench.path("benchmark-results/200.consumer-2.csv.partial")).ok()?;
-        (rows.lines().count() > 1).then_some(())
-    });
+    bench.wait_for_rows("benchmark-results/200.consumer-2.csv");
     // The lowest id is the subscription's registration, and the highest its change marker.
     let is_member = |key: &String| {
         key.contains("/members/") && !key.contains("/00000000-0000-") && !key.contains("/ffffffff-ffff-")
@@ -38,7 +32,7 @@ fn a_lease_that_a_host_cannot_keep_is_reported_as_that() {
         finished.said().contains("the consumer 2 of 2 lost its lease of 3 s because its host"),
         "the cause",
     );
-    let file: Value = serde_json::from_str(&finished.read("benchmark-results/200.json")).unwrap();
+    let file = finished.result(200);
     let (result, lost) = (&file["result"], &file["result"]["lost_leases"]);
     finished
         .check(lost[0]["consumer"] == 2 && lost[0]["cause"] == "not_scheduled" && lost[1].is_null(), lost);

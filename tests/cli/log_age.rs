@@ -1,24 +1,12 @@
 //! Aged tables and checkpoints, from outside.
 
-use std::collections::HashMap;
-
 use serde_json::Value;
 
-use crate::harness::{Finished, s3mq};
+use crate::harness::s3mq;
 use crate::store::Store;
 
 const BENCH: &str = "bench --range-start 500 --range-end 1000 --range-step 500 --seconds-to-stream 2 \
                      --autocommit-duration-ms 20 --interval-seconds 0.1 --warmup-seconds 0";
-
-fn result(finished: &Finished, rate: u64) -> Value {
-    let text = finished.read(&format!("benchmark-results/{rate}.json"));
-    serde_json::from_str(&text).unwrap()
-}
-
-fn rows(finished: &Finished, name: &str) -> Vec<HashMap<String, String>> {
-    let text = finished.read(&format!("benchmark-results/{name}"));
-    csv::Reader::from_reader(text.as_bytes()).deserialize().map(|row| row.unwrap()).collect()
-}
 
 #[test]
 fn a_bench_on_preloaded_tables_measures_nothing_of_the_preload() {
@@ -28,7 +16,7 @@ fn a_bench_on_preloaded_tables_measures_nothing_of_the_preload() {
     finished.check(said == 2, "it says of each rate that its table was preloaded");
     finished.check(finished.said().contains("preloaded with 145 versions"), "the table of log age is headed");
     for rate in [500, 1000] {
-        let document = result(&finished, rate);
+        let document = finished.result(rate);
         let (run, result) = (&document["run"], &document["result"]);
         let (producer, consumer) = (&result["producer"], &result["consumer"]);
         let count = |value: &Value| value.as_u64().unwrap();
@@ -52,7 +40,7 @@ fn a_bench_on_preloaded_tables_measures_nothing_of_the_preload() {
         let made = marks.iter().filter(|mark| mark["outcome"] == "made").count();
         let counts = &producer["checkpoints"];
         finished.check(counts["made"] == made && counts["failed"] == 0, format_args!("{marks:?}, {counts}"));
-        let timeline = rows(&finished, &format!("{rate}.intervals.csv"));
+        let timeline = finished.rows(&format!("{rate}.intervals.csv"));
         let begun: u64 = timeline.iter().map(|row| row["checkpoints"].parse::<u64>().unwrap()).sum();
         let marked = marks.iter().filter(|mark| mark["outcome"] != "skipped").count();
         finished.check(begun == marked as u64, format_args!("{begun} on the timeline, {marked} marks"));
@@ -62,7 +50,7 @@ fn a_bench_on_preloaded_tables_measures_nothing_of_the_preload() {
             finished.check(held.is_some_and(|bytes| bytes > 1 << 20), format_args!("{role}"));
         }
     }
-    for row in rows(&finished, "summary.csv") {
+    for row in finished.rows("summary.csv") {
         for column in
             ["commit_p50", "commit_p99", "discovered_p50", "producer_cold_open", "consumer_cold_open"]
         {
@@ -90,7 +78,7 @@ fn a_checkpoint_interval_of_zero_makes_none() {
     finished.exits(0);
     finished.check(finished.stdout.contains("preloaded to version 20 with 0 checkpoints"), "no checkpoints");
     for rate in [500, 1000] {
-        let result = &result(&finished, rate)["result"];
+        let result = &finished.result(rate)["result"];
         finished.check(result["marks"] == serde_json::json!([]), "there are no marks");
         finished.check(result["producer"]["checkpoint_requests"] == serde_json::json!([]), "no requests");
     }

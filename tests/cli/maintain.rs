@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use rustix::process::Signal;
-use serde_json::Value;
 
 use crate::harness::s3mq;
 use crate::store::Store;
@@ -65,8 +64,7 @@ fn a_bench_maintains_its_tables_and_counts_what_that_costs() {
         .arg("--retention=10s")
         .run();
     finished.exits(0);
-    let text = finished.read("benchmark-results/600.json");
-    let result = serde_json::from_str::<Value>(&text).unwrap()["result"].take();
+    let result = finished.result(600)["result"].take();
     finished.check(result["consumer"]["received"] == 9_000, "all came");
     // One of each table after 5 s, and perhaps others.
     finished.check((2..=6).contains(&result["retention"].as_array().unwrap().len()), &result["retention"]);

@@ -4,15 +4,10 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::harness::{EARLY, Finished, s3mq};
-use crate::processes::{Process, children, wait_at_most, wait_for};
+use crate::processes::{Process, children, wait_at_most};
 use crate::store::Store;
 
 const BENCH: &str = "bench --rate 600 --seconds-to-stream 2 --autocommit-duration-ms 100 --quiet";
-
-fn result(finished: &Finished) -> Value {
-    let text = finished.read("benchmark-results/600.json");
-    serde_json::from_str::<Value>(&text).unwrap()["result"].take()
-}
 
 fn counts(accounts: &Value, field: &str) -> Vec<u64> {
     accounts.as_array().unwrap().iter().map(|account| account[field].as_u64().unwrap()).collect()
@@ -35,7 +30,7 @@ fn due_us(finished: &Finished, names: &[&str]) -> Vec<i64> {
 fn three_producers_share_a_rate_and_two_consumers_each_receive_all_of_it() {
     let finished = s3mq(BENCH).arg("--producers=3").arg("--consumers=2").arg("--raw-output").run();
     finished.exits(0);
-    let result = result(&finished);
+    let result = finished.result(600)["result"].take();
     let (producers, consumers) = (&result["producers"], &result["consumers"]);
     finished.check(counts(producers, "committed") == [400, 400, 400], "what each producer committed");
     finished.check(counts(consumers, "received") == [1_200, 1_200], "what each consumer received");
@@ -97,7 +92,7 @@ fn four_producers_write_to_two_tables_that_are_emptied() {
         .arg("--prefix=many")
         .run();
     finished.exits(0);
-    let result = result(&finished);
+    let result = finished.result(600)["result"].take();
     finished.check(counts(&result["producers"], "table") == [1, 2, 1, 2], "who writes to which table");
     finished.check(counts(&result["consumers"], "table") == [1, 2], "who reads which table");
     finished.check(counts(&result["consumers"], "received") == [600, 600], "each its table");
@@ -135,7 +130,7 @@ fn producers_that_share_a_rate_by_keys_have_unequal_loads_and_one_schedule() {
         .arg("--raw-output")
         .run();
     finished.exits(0);
-    let result = result(&finished);
+    let result = finished.result(600)["result"].take();
     let committed = counts(&result["producers"], "committed");
     finished.check(committed.iter().sum::<u64>() == 1_200 && result["unsent"] == 0, "all was sent");
     finished.check(
@@ -162,7 +157,7 @@ fn a_producer_that_has_no_key_of_its_own_sends_nothing() {
     let bench = s3mq(BENCH).arg("--producers=2").arg("--tables=2").arg("--keys=1").arg("--partition-by=key");
     let finished = bench.arg(EARLY).run();
     finished.exits(0);
-    let result = result(&finished);
+    let result = finished.result(600)["result"].take();
     let mut committed = counts(&result["producers"], "committed");
     committed.sort_unstable();
     finished.check(committed == [0, 1_200], format_args!("{committed:?}"));
@@ -178,10 +173,7 @@ fn a_process_that_is_killed_is_named_and_none_is_left() {
                 .arg("--consumers=2")
                 .arg("--quiet")
                 .spawn();
-        wait_for("rows", || {
-            let rows = std::fs::read_to_string(bench.path("benchmark-results/600.consumer-2.csv.partial"));
-            rows.is_ok_and(|text| text.lines().count() > 1).then_some(())
-        });
+        bench.wait_for_rows("benchmark-results/600.consumer-2.csv");
         let processes = children(bench.pid());
         assert_eq!(processes.len(), 5, "{processes:?}");
         processes.iter().find(|process| process.command.contains(flag)).unwrap().signal(Signal::KILL);

@@ -26,8 +26,7 @@ fn in_the_second_rate() -> (Running, Process) {
         let is_it = |child: &Process| child.command.contains(" consumer ") && child.command.contains("/400 ");
         children(bench.pid()).into_iter().find(is_it)
     });
-    let rows = bench.path("benchmark-results/400.csv.partial");
-    wait_for("rows", || (fs::read_to_string(&rows).ok()?.lines().count() > 1).then_some(()));
+    bench.wait_for_rows("benchmark-results/400.csv");
     (bench, consumer)
 }
 

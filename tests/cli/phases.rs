@@ -160,10 +160,7 @@ fn while_it_streams() {
         options: |seconds| format!("--seconds-to-stream {seconds} --warmup-seconds 0"),
         delayed: "",
         targets: &[Bench, Consumer, Producer],
-        reached: |bench, _| {
-            let rows = std::fs::read_to_string(bench.path("benchmark-results/100.csv.partial"));
-            rows.is_ok_and(|text| text.lines().count() > 1)
-        },
+        reached: |bench, _| bench.has_rows("benchmark-results/100.csv"),
     };
     STREAMING.survives_everything();
 }

@@ -34,8 +34,7 @@ fn a_report_has_the_answer_and_the_figures_of_the_results() {
         report.check(page.contains(words), words);
     }
     for rate in ["500", "1000"] {
-        let result: Value =
-            serde_json::from_str(&bench.read(&format!("benchmark-results/{rate}.json"))).unwrap();
+        let result = bench.result(rate);
         let p99_us = result["result"]["consumer"]["latency"]["p99_us"].as_f64().unwrap();
         report.check(page.contains(&format!("{:.1}</td>", p99_us / 1e3)), format_args!("p99 of {rate}"));
     }
@@ -61,7 +60,7 @@ fn what_comes_from_outside_is_escaped() {
     let bench = s3mq(BENCH).run();
     bench.exits(0);
     let file = "benchmark-results/500.json";
-    let mut result: Value = serde_json::from_str(&bench.read(file)).unwrap();
+    let mut result = bench.json(file);
     result["run"]["store"] = "<script>alert(1)</script>".into();
     result["result"]["verdict"]["reasons"] = vec!["<img onerror=alert(2)>"].into();
     fs::write(bench.path(file), result.to_string()).unwrap();

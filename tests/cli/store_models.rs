@@ -3,7 +3,6 @@
 use std::fs;
 use std::path::PathBuf;
 
-use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::harness::s3mq;
@@ -63,7 +62,7 @@ fn a_bench_over_a_model_takes_its_times_and_says_so() {
     let (_directory, path) = file(|text| text);
     let finished = s3mq(BENCH).arg("--store-model").arg(&path).run();
     finished.exits(0);
-    let json: Value = serde_json::from_str(&finished.read("benchmark-results/500.json")).unwrap();
+    let json = finished.result(500);
     let model = &json["run"]["store_model"];
     finished.check(model["name"] == "constant" && model["seed"] == 3, format_args!("{model}"));
     finished.check(model["operations"]["put-conditional"]["p99_ms"] == 60.0, format_args!("{model}"));
@@ -86,7 +85,7 @@ fn a_bench_over_a_model_takes_its_times_and_says_so() {
 fn without_a_model_nothing_is_modelled() {
     let finished = s3mq(BENCH).run();
     finished.exits(0);
-    let json: Value = serde_json::from_str(&finished.read("benchmark-results/500.json")).unwrap();
+    let json = finished.result(500);
     finished.check(json["run"]["store_model"].is_null(), "there is a model");
     finished.check(!finished.stdout.contains("modelled"), "it says that it is modelled");
 }

@@ -12,8 +12,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
-use serde_json::Value;
-
 use crate::gateway::{Gateway, answer, refusal};
 use crate::harness::{Finished, S3mq, s3mq};
 use crate::store::Store;
@@ -206,7 +204,7 @@ fn a_store_that_lists_in_another_order_carries_a_queue() {
     }
     let bench = at(store.s3mq(BENCH), &gateway).arg("--arrival=burst").run();
     bench.exits(0);
-    let result: Value = serde_json::from_str(&bench.read("benchmark-results/100.json")).unwrap();
+    let result = bench.result(100);
     let verdict = &result["result"]["verdict"];
     bench.check(verdict["outcome"] == "sustained" && bench.received("100") == 100, verdict);
     let check = at(store.s3mq("check --round-trips 1"), &gateway).run();

@@ -130,7 +130,7 @@ fn consumers_of_a_bench_share_a_subscription() {
             .arg(format!("--subscription-type={subscription_type}"));
             let bench = more.split_whitespace().fold(bench, |bench, argument| bench.arg(argument)).run();
             bench.exits(0);
-            let result: Value = serde_json::from_str(&bench.read("benchmark-results/2000.json")).unwrap();
+            let result = bench.result(2000);
             let consumer = &result["result"]["consumer"];
             bench.check(consumer["received"] == 8_000, "they received all together");
             bench.check(consumer["subscription"]["acknowledged"] == 8_000, "and acknowledged it");
@@ -149,7 +149,7 @@ fn a_bench_of_two_subscriptions_is_reported_and_not_taken_for_one_of_one() {
     let bench =
         "bench --rate 200 --seconds-to-stream 1 --autocommit-duration-ms 50 --quiet --subscription billing";
     let two = s3mq(&format!("{bench} --subscription search")).run();
-    let result: Value = serde_json::from_str(&two.exits(0).read("benchmark-results/200.json")).unwrap();
+    let result = two.exits(0).result(200);
     two.check(result["result"]["consumer"]["received"] == 400, "each got all");
     let recorded = &result["run"]["subscription"];
     two.check(recorded["name"] == "billing" && recorded["more_names"][0] == "search", recorded);

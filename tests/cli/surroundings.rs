@@ -5,7 +5,6 @@ use std::fs;
 use std::time::Duration;
 
 use rustix::process::Signal;
-use serde_json::Value;
 
 use crate::harness::{by, s3mq};
 use crate::processes::{children, wait_for};
@@ -34,8 +33,7 @@ fn a_binary_that_is_replaced_while_it_runs_is_gone_on_with() {
     let finished = bench.finish();
     finished.exits(0);
     for rate in [200, 400] {
-        let result: Value =
-            serde_json::from_str(&finished.read(&format!("benchmark-results/{rate}.json"))).unwrap();
+        let result = finished.result(rate);
         let checkpoints = &result["result"]["producer"]["checkpoints"];
         // One that isn't finished at the end of the rate was started all the same.
         let were_started = checkpoints["made"] != 0 || checkpoints["abandoned"] != 0;
@@ -93,7 +91,7 @@ fn little_of_an_environment_is_enough() {
     // No HOME, no PATH, no TMPDIR, a time zone with an odd offset.
     let bare = s3mq(RATE).env_remove("HOME").env("TZ", "Asia/Kathmandu").run();
     bare.exits(0);
-    let result: Value = serde_json::from_str(&bare.read("benchmark-results/200.json")).unwrap();
+    let result = bare.result(200);
     let begun = result["run"]["begun"].as_str().unwrap();
     bare.check(begun.ends_with('Z'), begun);
     // Standard input is closed, or standard output is a pipe whose reader has gone.

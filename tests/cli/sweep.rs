@@ -18,8 +18,7 @@ const HEADER: &str = "time_from_start,p50,p75,p85,p95,p99";
 fn a_bench_runs_without_a_commit_interval() {
     let bench = s3mq("bench --rate 50 --seconds-to-stream 1 --autocommit-duration-ms auto --quiet").run();
     bench.exits(0);
-    let text = bench.read("benchmark-results/50.json");
-    let result: serde_json::Value = serde_json::from_str(&text).unwrap();
+    let result = bench.result(50);
     bench.check(result["run"]["autocommit_duration_ms"] == "auto", "what it was run with");
     bench.check(result["result"]["consumer"]["received"] == 50, "all came");
 }
@@ -41,7 +40,7 @@ fn a_sweep_writes_its_results_and_every_message_is_in_them() {
     expected.sort();
     finished.check(finished.files() == expected, format_args!("expected the files {expected:?}"));
 
-    let summary = summary(&finished);
+    let summary = finished.rows("summary.csv");
     for (rate, row) in RATES.iter().zip(&summary) {
         let messages = (rate * SECONDS).to_string();
         for (column, expected) in [
@@ -60,7 +59,7 @@ fn a_sweep_writes_its_results_and_every_message_is_in_them() {
         // Whether a busy machine keeps up is not what is tested here; that it came to its end is.
         let ended = ["sustained", "degrading"].contains(&row["verdict"].as_str());
         finished.check(ended, format_args!("rate {rate} is {}", row["verdict"]));
-        let result = &json(&finished, *rate)["result"];
+        let result = &finished.result(rate)["result"];
         for received in [&result["producer"]["committed"], &result["consumer"]["received"]] {
             finished.check(received.as_u64() == Some(rate * SECONDS), format_args!("rate {rate}: {result}"));
         }
@@ -100,7 +99,7 @@ fn a_second_sweep_replaces_the_results_of_the_first() {
     second.check(second.read("results/summary.csv") != before.1, "summary.csv is the old one");
     let files = before.2.iter().filter(|name| !name.ends_with(".partial")).cloned().collect::<Vec<_>>();
     second.check(second.files() == files, "the files are not the same as before");
-    let run = serde_json::from_str::<Value>(&second.read("results/100.json")).unwrap();
+    let run = second.json("results/100.json");
     second.check(run["run"]["autocommit_duration_ms"] == 200, "100.json is the old one");
 }
 
@@ -129,7 +128,7 @@ fn a_sweep_takes_its_options_from_the_environment_too() {
         .env("S3MQ_EXPECTED_MESSAGES", "1")
         .run();
     finished.exits(0);
-    let result = serde_json::from_str::<Value>(&finished.read("elsewhere/50.json")).unwrap();
+    let result = finished.json("elsewhere/50.json");
     finished.check(result["run"]["message_bytes"] == 100, "message_bytes");
     finished.check(result["run"]["poll_interval_ms"] == 7.0, "poll_interval_ms");
     finished.check(result["result"]["consumer"]["received"] == 50, "received");
@@ -144,7 +143,7 @@ fn a_bench_sends_the_records_of_a_file() {
     let finished =
         bench.args(["--payload-file=orders", "--producers=2", "--tables=2", "--quiet", EARLY]).run();
     finished.exits(0);
-    let document = serde_json::from_str::<Value>(&finished.read("benchmark-results/400.json")).unwrap();
+    let document = finished.result(400);
     let (run, result) = (&document["run"], &document["result"]);
     let expected =
         serde_json::json!({ "file": "orders", "format": "lines", "records": 2, "mean_bytes": 5.5 });
@@ -232,13 +231,4 @@ fn the_table_has_the_row(finished: &Finished, row: &HashMap<String, String>) {
         cells.len() > 3 && cells[..3] == [&row["rate"], &row["committed"], &row["received"]]
     });
     finished.check(found, format_args!("the table has no row for rate {}", row["rate"]));
-}
-
-fn json(finished: &Finished, rate: u64) -> Value {
-    serde_json::from_str(&finished.read(&format!("benchmark-results/{rate}.json"))).unwrap()
-}
-
-fn summary(finished: &Finished) -> Vec<HashMap<String, String>> {
-    let text = finished.read("benchmark-results/summary.csv");
-    csv::Reader::from_reader(text.as_bytes()).deserialize().map(Result::unwrap).collect()
 }

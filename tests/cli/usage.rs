@@ -50,8 +50,7 @@ fn one_rate_needs_no_range_and_goes_with_none() {
         s3mq("bench --rate 1k --seconds-to-stream 500ms --autocommit-duration-ms 50ms --message-size 300B");
     let finished = bench.arg("--quiet").run();
     finished.exits(0);
-    let result: serde_json::Value =
-        serde_json::from_str(&finished.read("benchmark-results/1000.json")).unwrap();
+    let result = finished.result(1000);
     finished.check(result["run"]["message_bytes"] == 300, "bytes a message");
     finished.check(result["result"]["producer"]["planned"] == 500, "messages");
     s3mq("bench --rate 1k --range-start 1").run().refuses(&["--rate", "--range-start"]);

@@ -78,8 +78,7 @@ async fn a_payload_file_may_be_an_object_of_any_bucket() {
     };
 
     let bench = with("bench --bucket s3mq --rate 100 --duration 1s --commit-interval 50ms", "a b/large");
-    let result: serde_json::Value =
-        serde_json::from_str(&bench.exits(0).read("benchmark-results/100.json")).unwrap();
+    let result = bench.exits(0).result(100);
     let file = &result["run"]["payload_file"];
     assert_eq!((&file["file"], &file["records"]), (&"s3://samples/a b/large".into(), &9_001.into()));
     assert_eq!(file["mean_bytes"].as_f64().map(|mean| (mean * 9_001.0).round()), Some(8_991_004.0));
@@ -131,8 +130,7 @@ fn a_bench_takes_its_payload_from_standard_input() {
                  --data-compression zstd --payload-file /dev/stdin";
     for script in [format!("echo first | {bench}"), format!("echo first > given; {bench} < given")] {
         let finished = by(&["/bin/sh", "-c", &script, env!("CARGO_BIN_EXE_s3mq")], "").run();
-        let file: serde_json::Value =
-            serde_json::from_str(&finished.exits(0).read("benchmark-results/100.json")).unwrap();
+        let file = finished.exits(0).result(100);
         assert_eq!(file["result"]["producer"]["data_bytes"], 50 * "first".len());
         assert_eq!(file["run"]["payload_file"]["file"], "/dev/stdin");
         finished.check(finished.stderr.matches("repeats after record 1").count() == 1, "one warning");

@@ -8,8 +8,7 @@ use crate::store::Store;
 
 #[track_caller]
 fn verdict(finished: &Finished, rate: &str) -> Value {
-    let result: Value =
-        serde_json::from_str(&finished.read(&format!("benchmark-results/{rate}.json"))).unwrap();
+    let result = finished.result(rate);
     let verdict = result["result"]["verdict"].clone();
     let summary = finished.read("benchmark-results/summary.csv");
     let outcome = verdict["outcome"].as_str().unwrap();

@@ -52,8 +52,7 @@ fn kafkas_cost_is_estimated_from_the_bytes_that_its_client_compressed() {
     for words in ["Kafka: cost a month, estimated: $", "embedded store: stored: ", "come out too low"] {
         bench.exits(0).check(bench.said().contains(words), words);
     }
-    let file: serde_json::Value =
-        serde_json::from_str(&bench.read("benchmark-results/kafka/500.json")).unwrap();
+    let file = bench.json("benchmark-results/kafka/500.json");
     let [raw, sent] =
         ["data_bytes", "file_bytes"].map(|name| file["result"]["producer"][name].as_u64().unwrap());
     assert!((1..raw / 2).contains(&sent), "{sent} of {raw}");

@@ -13,7 +13,7 @@ use rdkafka::{ClientConfig, Offset, TopicPartitionList};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::harness::{Finished, S3mq, s3mq};
+use crate::harness::{S3mq, s3mq};
 use crate::processes::wait_for;
 
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
@@ -51,11 +51,6 @@ pub(crate) fn as_user(user: &str, arguments: &str) -> S3mq {
     );
     fs::write(command.path("kcat.conf"), text).unwrap();
     command
-}
-
-/// The result file of a rate.
-pub(crate) fn document(bench: &Finished, rate: u64) -> Value {
-    serde_json::from_str(&bench.read(&format!("benchmark-results/{rate}.json"))).unwrap()
 }
 
 /// The messages that a consumer's summary has as received, lost, duplicated and out of order.

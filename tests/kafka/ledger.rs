@@ -4,7 +4,7 @@ use rdkafka::Offset;
 use rustix::process::Signal;
 use serde_json::json;
 
-use crate::broker::{Broker, account, document, kafka};
+use crate::broker::{Broker, account, kafka};
 use crate::harness::at_once;
 use crate::processes::{children, wait_for};
 
@@ -16,7 +16,7 @@ const GROUP: &str =
 fn a_group_of_three_gets_each_message_of_four_producers_once() {
     let broker = Broker::take();
     let bench = kafka(&format!("{GROUP} --seconds-to-stream 2 --keys 1000")).run();
-    let result = &document(bench.exits(0), 2000)["result"];
+    let result = &bench.exits(0).result(2000)["result"];
     assert_eq!(account(&result["consumer"]), [4000, 0, 0, 0]);
     // Each member had its four partitions from the first message on, and no others.
     for member in result["consumers"].as_array().unwrap() {
@@ -35,7 +35,7 @@ fn a_crash_of_the_broker_loses_and_doubles_nothing() {
     broker.wait_for_messages();
     broker.crash_and_restart();
     let bench = bench.finish_within(crate::harness::DEADLINE);
-    let result = &document(bench.exits(0), 2000)["result"];
+    let result = &bench.exits(0).result(2000)["result"];
     assert_eq!(account(&result["consumer"]), [8000, 0, 0, 0]);
     assert!(result["producer"]["store_stalls"]["count"].as_u64() > Some(0));
     broker.has_only(&[]);
@@ -62,7 +62,7 @@ fn duplicates_after_a_rebalance_are_counted() {
     let rows =
         |member| bench.read(&format!("benchmark-results/2000.consumer-{member}.raw.csv")).lines().count();
     let delivered: u64 = (1..=3).map(|member| rows(member) as u64 - 1).sum();
-    let result = &document(bench.exits(3), 2000)["result"];
+    let result = &bench.exits(3).result(2000)["result"];
     assert_eq!(account(&result["consumer"]), [delivered, 0, delivered - 12_000, 0]);
     broker.has_only(&[]);
 }
@@ -78,7 +78,7 @@ fn records_that_are_deleted_under_a_paused_consumer_are_lost() {
     // It lasts from message 2,000 to 4,000.
     wait_for("the middle of the pause", || (broker.end(&topic) > 3000).then_some(()));
     broker.delete_records(&topic, Offset::Offset(3001));
-    let consumer = &document(bench.finish().exits(3), 500)["result"]["consumer"];
+    let consumer = &bench.finish().exits(3).result(500)["result"]["consumer"];
     let [received, lost, duplicated, out_of_order] = account(consumer);
     assert_eq!((received + lost, duplicated, out_of_order), (6000, 0, 0));
     // The first record is a marker.
@@ -91,7 +91,7 @@ fn a_consumer_with_several_clients_goes_on_after_its_pause() {
     let _broker = Broker::take();
     let bench = "bench --rate 500 --seconds-to-stream 3 --warmup-seconds 0 --consumer-pause 1";
     let bench = kafka(&format!("{bench} --kafka-partitions 50 --keys 1000")).run();
-    assert_eq!(account(&document(bench.exits(0), 500)["result"]["consumer"]), [1500, 0, 0, 0]);
+    assert_eq!(account(&bench.exits(0).result(500)["result"]["consumer"]), [1500, 0, 0, 0]);
 }
 
 #[test]
@@ -134,7 +134,7 @@ fn nothing_is_lost_in_any_shape_of_a_bench() {
     at_once(shapes, |(flags, received)| {
         let bench = kafka(&format!("bench --rate 500 --seconds-to-stream 1 --warmup-seconds 0 {flags}"));
         std::fs::write(bench.path("events"), "first\nsecond\n").unwrap();
-        let consumer = &document(bench.run().exits(0), 500)["result"]["consumer"];
+        let consumer = &bench.run().exits(0).result(500)["result"]["consumer"];
         assert_eq!(account(consumer), [received, 0, 0, 0], "{flags}");
         assert_eq!(consumer["latency"]["count"], received, "{flags}");
     });

@@ -4,7 +4,7 @@ use rdkafka::message::{Header, OwnedHeaders};
 use rdkafka::producer::{BaseProducer, BaseRecord, DefaultProducerContext, Producer, ThreadedProducer};
 use rustix::process::Signal;
 
-use crate::broker::{Broker, TIMEOUT, account, as_user, config, document, kafka};
+use crate::broker::{Broker, TIMEOUT, account, as_user, config, kafka};
 use crate::processes::{children, wait_for};
 
 #[test]
@@ -34,7 +34,7 @@ fn one_topic_is_enough_and_the_messages_of_others_are_ignored() {
     });
     other.flush(TIMEOUT).unwrap();
     for bench in benches {
-        let consumer = &document(bench.finish().exits(0), 500)["result"]["consumer"];
+        let consumer = &bench.finish().exits(0).result(500)["result"]["consumer"];
         assert_eq!((account(consumer), consumer["received"].as_u64()), ([1000, 0, 0, 0], Some(1000)));
     }
     denied.finish().exits(1).complains(&["Group authorization failed", "--subscription"]);
@@ -57,7 +57,7 @@ fn the_transactions_and_settings_of_a_topics_owner_stop_no_run() {
     owner.flush(TIMEOUT).unwrap();
 
     let bench = kafka(&format!("bench --kafka-topic {topic} {in_bursts} --seconds-to-stream 1")).run();
-    assert_eq!(account(&document(bench.exits(0), 1000)["result"]["consumer"]), [1000, 0, 0, 0]);
+    assert_eq!(account(&bench.exits(0).result(1000)["result"]["consumer"]), [1000, 0, 0, 0]);
     bench.check(bench.stderr.contains("with Kafka's compression.type=zstd"), "no warning of the padding");
     bench.check(!bench.stderr.contains("statistics"), "the client's limit can't be watched");
 
@@ -93,7 +93,7 @@ fn results_have_the_settings_and_nothing_has_the_password() {
         assert!(!text.contains("admin-secret"), "{text}");
     }
     bench.check(bench.stderr.contains("librdkafka"), "the client logged nothing");
-    let kafka = &document(bench.exits(0), 2000)["run"]["kafka"];
+    let kafka = &bench.exits(0).result(2000)["run"]["kafka"];
     let settings =
         ["acks", "enable.idempotence", "linger.ms", "sasl.mechanism"].map(|key| &kafka["settings"][key]);
     assert_eq!(settings, ["all", "true", "2", "SCRAM-SHA-512"]);
