@@ -13,11 +13,11 @@ use crate::model::units::Rate;
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Assertion {
     rate: Option<Rate>,
-    wanted: Wanted,
+    wanted: Condition,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-enum Wanted {
+enum Condition {
     /// `sustained`, the verdict.
     Sustained,
     /// A limit of a figure.
@@ -63,7 +63,7 @@ impl FromStr for Assertion {
             None => (None, text),
         };
         if rest.trim().eq_ignore_ascii_case("sustained") {
-            return Ok(Self { rate, wanted: Wanted::Sustained });
+            return Ok(Self { rate, wanted: Condition::Sustained });
         }
         let split = RELATIONS.iter().find_map(|(sign, relation)| Some((rest.split_once(sign)?, *relation)));
         let Some(((figure, limit), relation)) = split else {
@@ -75,14 +75,16 @@ impl FromStr for Assertion {
             return Err(format!("{figure} is never exactly a value; use < or >"));
         }
         let limit = figure.unit().parse(limit.trim())?;
-        Ok(Self { rate, wanted: Wanted::Limit { figure, relation, limit } })
+        Ok(Self { rate, wanted: Condition::Limit { figure, relation, limit } })
     }
 }
 
 /// As results store it; with `{:#}`, as people write it.
 impl fmt::Display for Assertion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Wanted::Limit { figure, relation, limit } = &self.wanted else { return f.write_str("sustained") };
+        let Condition::Limit { figure, relation, limit } = &self.wanted else {
+            return f.write_str("sustained");
+        };
         let sign = RELATIONS.iter().find(|(_, other)| other == relation).map_or("", |(sign, _)| sign);
         let limit = if f.alternate() { figure.unit().show_limit(*limit) } else { figure.unit().show(*limit) };
         write!(f, "{figure} {sign} {limit}")
@@ -102,7 +104,7 @@ pub(crate) fn parse_objective(text: &str) -> Result<Assertion, String> {
 }
 
 impl Assertion {
-    pub(crate) const SUSTAINED: Self = Self { rate: None, wanted: Wanted::Sustained };
+    pub(crate) const SUSTAINED: Self = Self { rate: None, wanted: Condition::Sustained };
 
     /// Whether it applies to this rate or, with `None`, to all rates.
     pub(crate) fn applies_to(&self, rate: Option<Rate>) -> bool {
@@ -110,12 +112,12 @@ impl Assertion {
     }
 
     pub(super) fn is_limit(&self) -> bool {
-        self.wanted != Wanted::Sustained
+        self.wanted != Condition::Sustained
     }
 
     fn upper_limit(&self) -> Option<(Figure, f64)> {
         match self.wanted {
-            Wanted::Limit { figure, relation: Relation::Below | Relation::AtMost, limit } => {
+            Condition::Limit { figure, relation: Relation::Below | Relation::AtMost, limit } => {
                 Some((figure, limit))
             }
             _ => None,
@@ -140,14 +142,16 @@ impl Assertion {
 
     /// The percentile whose confidence interval decides it.
     pub(crate) fn bounded_percentile(&self) -> Option<f64> {
-        let Wanted::Limit { figure: Figure::Percentile(percentile), .. } = self.wanted else { return None };
+        let Condition::Limit { figure: Figure::Percentile(percentile), .. } = self.wanted else {
+            return None;
+        };
         Some(percentile)
     }
 
     /// Whether it is met, if its percentile's interval among `bounds` lies on one side of the limit, with a `margin` in
     /// seconds.
     pub(crate) fn is_surely_met(&self, bounds: &[Bounds], margin: f64) -> Option<bool> {
-        let Wanted::Limit { relation, limit, .. } = self.wanted else { return None };
+        let Condition::Limit { relation, limit, .. } = self.wanted else { return None };
         let bounds = bounds.iter().find(|bounds| Some(bounds.percentile) == self.bounded_percentile())?;
         let high = bounds.high_us.map_or(f64::INFINITY, |us| us as f64 / 1e6);
         let [low, high] =
@@ -161,8 +165,8 @@ impl Assertion {
         let has_bounds = self.bounded_percentile().and_then(|percentile| step.bounds(percentile)).is_some();
         self.applies_to(Some(step.rate))
             && match self.wanted {
-                Wanted::Sustained => step.tentative,
-                Wanted::Limit { .. } => {
+                Condition::Sustained => step.tentative,
+                Condition::Limit { .. } => {
                     has_bounds && self.is_surely_met(&step.confidence_intervals, margin).is_none()
                 }
             }
@@ -189,7 +193,9 @@ impl Assertion {
         if let Some(rate) = self.rate.filter(|rate| !rates.contains(rate)) {
             return Err(format!("'{rate}:{self}': {rate} is none of the rates"));
         }
-        let Wanted::Limit { figure: Figure::Percentile(percentile), .. } = self.wanted else { return Ok(()) };
+        let Condition::Limit { figure: Figure::Percentile(percentile), .. } = self.wanted else {
+            return Ok(());
+        };
         if !percentiles.iter().any(|chosen| chosen == percentile) {
             return Err(format!("'{self}': choose it with --percentiles {percentiles},{percentile}"));
         }
@@ -232,7 +238,7 @@ impl Assertion {
         if !self.applies_to(Some(step.rate)) {
             return None;
         }
-        let Wanted::Limit { figure, relation, limit } = self.wanted else {
+        let Condition::Limit { figure, relation, limit } = self.wanted else {
             let verdict = &step.verdict;
             let why = verdict.reasons.first().map_or_else(String::new, |reason| format!(": {reason}"));
             return (verdict.outcome != Outcome::Sustained).then(|| format!("it is {verdict}{why}"));
@@ -261,7 +267,7 @@ impl Assertion {
 
 /// The objective as part of a sentence, without the assertions for single rates.
 pub(crate) fn in_words(objective: &[Assertion]) -> String {
-    let of_all = objective.iter().filter(|one| one.rate.is_none() && one.wanted != Wanted::Sustained);
+    let of_all = objective.iter().filter(|one| one.rate.is_none() && one.wanted != Condition::Sustained);
     let limits: Vec<_> = of_all.map(|one| format!("{one:#}")).collect();
     if limits.is_empty() {
         "sustained".to_owned()

@@ -515,7 +515,7 @@ mod tests {
             let bill = bill_usd.map(|usd_per_month| Bill { usd_per_month, ..Bill::default() });
             let result = StepReport { bill, ..costing(100.0) };
             let rate =
-                RateResult { run: info_of(""), result, lacks: Default::default(), file: PathBuf::new() };
+                RateResult { run: info_of(""), result, missing: Default::default(), file: PathBuf::new() };
             RunSet { runs: vec![vec![rate]] }
         };
         for (before, costs) in [(None, ["$100.00", "$100.00"]), (Some(110.0), ["$110.00", "$120.00"])] {

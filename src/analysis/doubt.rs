@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::figure::{Figure, Unit, latency};
-use super::{Decision, Question, decision};
+use super::{Decision, RunContext, decision};
 use crate::measure::Bounds;
 use crate::model::config::MAX_UNTIL_DECIDED;
 use crate::model::result::{Outcome, StepReport};
@@ -19,7 +19,7 @@ pub(super) struct Doubt {
     may_run_auto: bool,
 }
 
-impl Question {
+impl RunContext {
     /// What the run of a rate leaves open; `None` if nothing.
     pub(super) fn doubt(&self, step: &StepReport) -> Option<Doubt> {
         let asked =
@@ -137,7 +137,7 @@ mod tests {
             let conditions: Vec<_> = objective.split(' ').map(|one| one.parse().unwrap()).collect();
             assert_eq!(decision(&conditions, step), decided, "{objective}");
             assert_eq!(unmet(&conditions, step).is_none(), passes, "{objective}");
-            let doubt = Question { objective: conditions, ..Question::default() }.doubt(step);
+            let doubt = RunContext { objective: conditions, ..RunContext::default() }.doubt(step);
             assert_eq!(doubt.is_some(), decided == Undecided || std::ptr::eq(step, &open), "{objective}");
         }
     }

@@ -1,6 +1,6 @@
 //! The floor of a rate's latency: what the commit interval and the store's round trips take at least.
 
-use super::Question;
+use super::RunContext;
 use crate::measure::Stage;
 use crate::model::result::StepReport;
 
@@ -12,7 +12,7 @@ pub(super) fn waiting_us(step: &StepReport, interval_us: f64) -> Option<f64> {
     Some(sealed.mean_us.min(if was_held_open { interval_us / 2.0 } else { interval_us }))
 }
 
-impl Question {
+impl RunContext {
     /// The time between two data files of a producer, in seconds: the commit interval, or less if files were full earlier.
     pub(crate) fn file_interval_seconds(&self, step: &StepReport) -> f64 {
         let producers = step.producers.len() as u64;

@@ -21,7 +21,7 @@ impl RateResult {
 
 /// Which bench counts if one was interrupted before it had replaced the results of another.
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum Prefers {
+pub(super) enum Preference {
     Finished,
     Latest,
 }
@@ -30,18 +30,20 @@ pub(super) enum Prefers {
 pub(super) fn rates_and_notes(
     directory: &Path,
     upgrade: Upgrade,
-    prefers: Prefers,
+    prefers: Preference,
 ) -> Result<(Vec<RateResult>, Vec<String>), String> {
     let finished = RateResult::of_directory(directory, upgrade);
     let Some(cut) = RateResult::interrupted_in(directory) else { return finished };
     let is_of_its_bench = |rates: &[RateResult]| rates.iter().any(|rate| rate.run.begun == cut.run.begun);
     let is_latest = |rates: &[RateResult]| {
-        prefers == Prefers::Latest && rates.iter().all(|rate| rate.run.begun < cut.run.begun)
+        prefers == Preference::Latest && rates.iter().all(|rate| rate.run.begun < cut.run.begun)
     };
     let (mut rates, mut notes) = match finished {
         Ok((rates, notes)) if is_of_its_bench(&rates) => (rates, notes),
         Ok((rates, notes)) if !is_latest(&rates) => return Ok((rates, notes)),
-        Err(error) if prefers == Prefers::Finished && !rates_in(directory).is_empty() => return Err(error),
+        Err(error) if prefers == Preference::Finished && !rates_in(directory).is_empty() => {
+            return Err(error);
+        }
         _ => return Ok((vec![cut], Vec::new())),
     };
     // A search goes by whole runs, and of two runs of one rate the longer says more.

@@ -4,7 +4,7 @@
 use indicatif::HumanBytes;
 use serde::Serialize;
 
-use super::Question;
+use super::RunContext;
 use super::cost::MONTH_SECONDS;
 use super::figure::dollars;
 use crate::model::cost::{GIGABYTE, KafkaPrices, KafkaRules};
@@ -108,7 +108,7 @@ impl KafkaCost {
     }
 }
 
-impl Question {
+impl RunContext {
     /// What a rate would cost on Kafka; `None` if a price was given, or the compressed bytes are unknown.
     pub(crate) fn kafka_estimate(&self, step: &StepReport) -> Option<KafkaCost> {
         let producer = &step.producer;

@@ -8,6 +8,7 @@ mod bill;
 mod blame;
 mod catch_up;
 mod compare;
+mod context;
 pub(crate) mod cost;
 mod deployment;
 mod doubt;
@@ -22,11 +23,10 @@ mod notes;
 mod objective;
 pub(crate) mod plan;
 mod production;
-mod question;
+mod result_set;
 mod saving;
 mod search;
 mod settings;
-mod study;
 pub(crate) mod timeline;
 mod traffic;
 mod welch;
@@ -46,6 +46,7 @@ pub(crate) use answer::{Answer, MAX_COLUMNS, Sentences, Table, cheapest, expense
 pub(crate) use assertion::{Assertion, failed, in_words, parse_objective, unmet};
 pub(crate) use catch_up::CatchUp;
 pub(crate) use compare::{Comparison, Limit, RunSet};
+pub(crate) use context::{RunContext, interval_name};
 pub(crate) use deployment::Deployment;
 pub(crate) use doubt::interval_in_words;
 pub(crate) use figure::{dollars, latency};
@@ -53,17 +54,16 @@ pub(crate) use footprint::{Footprint, Stored};
 pub(crate) use notes::notes;
 pub(crate) use objective::{Decision, decision};
 pub(crate) use production::Production;
-pub(crate) use question::{Question, interval_name};
+pub(crate) use result_set::{Kind, ResultSet, Sweep};
 pub(crate) use saving::{Change, Saving};
 pub(crate) use search::{Attempt, Found, Search};
 use settings::differing;
-pub(crate) use settings::{Lacks, Settings};
-pub(crate) use study::{Kind, Study, Sweep};
+pub(crate) use settings::{MissingFields, Settings};
 pub(crate) use traffic::Traffic;
 
 /// Gives the content of a `{rate}.json` the shape that this build writes, or says why it can't be read. A command passes
 /// in the one function that knows earlier formats.
-pub(crate) type Upgrade = fn(&mut Value) -> Result<Lacks, String>;
+pub(crate) type Upgrade = fn(&mut Value) -> Result<MissingFields, String>;
 
 /// A rate of a finished sweep, as read from `{rate}.json`.
 #[derive(Clone, Debug, Deserialize)]
@@ -71,7 +71,7 @@ pub(crate) struct RateResult {
     pub(crate) run: RunInfo,
     pub(crate) result: StepReport,
     #[serde(skip)]
-    pub(crate) lacks: Lacks,
+    pub(crate) missing: MissingFields,
     /// The path of that file. The other files of the rate differ from it in the extension alone.
     #[serde(skip)]
     file: PathBuf,
@@ -151,7 +151,7 @@ impl RateResult {
         let entries = fs::read_dir(directory).map_err(|error| named(&error))?;
         let files = entries.map(|entry| entry.map(|entry| entry.path())).collect::<Result<Vec<_>, _>>();
         let mut notes = Vec::new();
-        let mut sweeps: BTreeMap<String, Vec<(PathBuf, Lacks, Value)>> = BTreeMap::new();
+        let mut sweeps: BTreeMap<String, Vec<(PathBuf, MissingFields, Value)>> = BTreeMap::new();
         for file in files.map_err(|error| named(&error))? {
             if file.extension().is_some_and(|extension| extension == "partial") {
                 notes.push(format!("{} is of a rate that was not finished", file.display()));
@@ -160,19 +160,19 @@ impl RateResult {
                 let cannot = |error: &dyn Display| format!("cannot read {}: {error}", file.display());
                 let text = fs::read(&file).map_err(|error| cannot(&error))?;
                 let mut json: Value = serde_json::from_slice(&text).map_err(|error| cannot(&error))?;
-                let lacks = upgrade(&mut json).map_err(|error| cannot(&error))?;
+                let missing = upgrade(&mut json).map_err(|error| cannot(&error))?;
                 let begun = json["run"]["begun"].as_str().unwrap_or_default().to_owned();
-                sweeps.entry(begun).or_default().push((file, lacks, json));
+                sweeps.entry(begun).or_default().push((file, missing, json));
             }
         }
         // A bench replaces only the files of its own rates. Other files may even be from an earlier version of s3mq.
         let (_, last) = sweeps
             .pop_last()
             .ok_or_else(|| format!("{} has no results of `s3mq bench`", directory.display()))?;
-        let of_file = |(file, lacks, json): (PathBuf, Lacks, Value)| {
+        let of_file = |(file, missing, json): (PathBuf, MissingFields, Value)| {
             let read: Self = serde_json::from_value(json)
                 .map_err(|error| format!("{} is no result of `s3mq bench`: {error}", file.display()))?;
-            Ok(Self { lacks, file, ..read })
+            Ok(Self { missing, file, ..read })
         };
         let mut results = last.into_iter().map(of_file).collect::<Result<Vec<_>, String>>()?;
         results.sort_by_key(|result| result.result.rate);
@@ -201,7 +201,7 @@ impl RateResult {
 
     pub(crate) fn settings(&self) -> Settings {
         let server = self.result.producer.store_server.clone();
-        Settings { info: self.run.clone(), server, lacks: self.lacks.clone() }
+        Settings { info: self.run.clone(), server, missing: self.missing.clone() }
     }
 
     /// The first setting that keeps a rate of `info` from being of the same sweep.

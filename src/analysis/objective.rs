@@ -1,6 +1,6 @@
 //! Whether a rate meets the objective, as far as its run can tell.
 
-use super::Question;
+use super::RunContext;
 use super::assertion::{Assertion, is_open, unmet};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Seconds;
@@ -26,7 +26,7 @@ pub(crate) fn decision(objective: &[Assertion], step: &StepReport) -> Decision {
     }
 }
 
-impl Question {
+impl RunContext {
     /// Whether a rate is sustained and meets the objective.
     pub(crate) fn is_met(&self, step: &StepReport) -> bool {
         unmet(&self.objective, step).is_none()

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::Serialize;
 
 use super::figure::dollars;
-use super::{Assertion, Deployment, Question, Traffic, unmet};
+use super::{Assertion, Deployment, RunContext, Traffic, unmet};
 use crate::model::config::{KAFKA_ACK_INTERVAL, KAFKA_LEASE};
 use crate::model::cost::{Load, Prices};
 use crate::model::result::{Outcome, StepReport};
@@ -48,7 +48,7 @@ pub(crate) struct Saving {
     keeps_group_commit: bool,
 }
 
-impl Question {
+impl RunContext {
     /// The changes that would lower the bill of a rate, the largest saving first. There are none unless it is steady, and
     /// meets the objective but for its cost.
     pub(crate) fn savings(&self, step: &StepReport) -> Vec<Saving> {

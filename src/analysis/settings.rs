@@ -13,7 +13,7 @@ use crate::model::store::comparable_header;
 
 /// What an older result doesn't record. It has placeholders there, which are neither shown nor compared.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Lacks {
+pub(crate) struct MissingFields {
     /// By their paths in `run` of `{rate}.json`.
     pub(crate) settings: Vec<&'static str>,
     /// How many requests were throttled.
@@ -28,12 +28,12 @@ pub(crate) struct Settings {
     pub(super) info: RunInfo,
     /// The store's `Server` header.
     pub(super) server: Option<String>,
-    pub(super) lacks: Lacks,
+    pub(super) missing: MissingFields,
 }
 
 impl Settings {
     pub(super) fn planned(info: &RunInfo) -> Self {
-        Self { info: info.clone(), server: None, lacks: Lacks::default() }
+        Self { info: info.clone(), server: None, missing: MissingFields::default() }
     }
 
     /// Those that have a value, as text, by their paths in `run` of `{rate}.json`, such as `machine.cpu`.
@@ -54,7 +54,7 @@ impl Settings {
         let mut all = BTreeMap::new();
         add(String::new(), serde_json::to_value(&self.info).unwrap_or_default(), &mut all);
         add("store_server".to_owned(), self.server.clone().into(), &mut all);
-        all.retain(|name, _| !self.lacks.settings.contains(&name.as_str()));
+        all.retain(|name, _| !self.missing.settings.contains(&name.as_str()));
         all
     }
 
@@ -110,8 +110,8 @@ impl Settings {
 /// The names of the settings that aren't the same in all runs, of those that `reduce` leaves. What one of the runs doesn't
 /// record belongs to the difference between the builds.
 pub(super) fn differing(runs: &[Settings], reduce: fn(&mut Settings)) -> BTreeSet<String> {
-    let unknown: Vec<_> = runs.iter().flat_map(|run| run.lacks.settings.iter().copied()).collect();
-    let rounds_warmup = runs.iter().any(|run| run.lacks.rounded_warmup);
+    let unknown: Vec<_> = runs.iter().flat_map(|run| run.missing.settings.iter().copied()).collect();
+    let rounds_warmup = runs.iter().any(|run| run.missing.rounded_warmup);
     let reduced = runs.iter().cloned().map(|mut settings| {
         let run = &mut settings.info.run;
         if rounds_warmup {
@@ -123,7 +123,7 @@ pub(super) fn differing(runs: &[Settings], reduce: fn(&mut Settings)) -> BTreeSe
                 kafka.settings.extend(kafka.lacking_defaults_of(other));
             }
         }
-        settings.lacks.settings.clone_from(&unknown);
+        settings.missing.settings.clone_from(&unknown);
         reduce(&mut settings);
         settings.by_name()
     });
@@ -205,7 +205,7 @@ mod tests {
             ["autocommit_duration_ms", "keys", "poll_interval_ms"]
         );
         assert_eq!(differs(&faster, Settings::of_tuning), ["keys"]);
-        faster.lacks.settings.push("keys");
+        faster.missing.settings.push("keys");
         assert!(differs(&faster, Settings::of_tuning).is_empty());
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::measure::{Latencies, LatencySummary, PercentileRow, Percentiles, Sections};
 use crate::model::events::{ReceivedInterval, SentInterval};
-use crate::model::groups::{Seat, had_by_all};
+use crate::model::groups::{Assignment, had_by_all};
 use crate::model::result::{BesidePause, PauseEffect};
 
 /// One interval of all processes.
@@ -52,14 +52,14 @@ pub(crate) struct Timeline {
     /// The index of the first closed interval.
     first: Option<i64>,
     sent: u64,
-    consumers: Vec<SoFar>,
+    consumers: Vec<ConsumerProgress>,
     latencies: Latencies,
     /// The same latencies over time.
     pub(crate) sections: Sections,
     /// Whether the pausing consumer was paused or catching up at the end of the last closed interval.
     is_behind: bool,
-    during_pause: Beside,
-    otherwise: Beside,
+    during_pause: PauseLatencies,
+    otherwise: PauseLatencies,
     rows: Vec<TimelineRow>,
     cumulative: Vec<PercentileRow>,
 }
@@ -72,7 +72,7 @@ struct Interval {
     row: TimelineRow,
     send_delays: Latencies,
     latencies: Latencies,
-    beside: Beside,
+    beside: PauseLatencies,
     /// Whether the pausing consumer is paused or catching up; `None` if it has not reported.
     is_behind: Option<bool>,
     has_sent: bool,
@@ -82,13 +82,13 @@ struct Interval {
 
 /// Times that a consumer's pause may affect.
 #[derive(Default)]
-struct Beside {
+struct PauseLatencies {
     /// Latencies of the other consumers.
     latencies: Latencies,
     commit_times: Latencies,
 }
 
-impl Beside {
+impl PauseLatencies {
     fn merge(&mut self, other: &Self) {
         self.latencies.merge(&other.latencies);
         self.commit_times.merge(&other.commit_times);
@@ -100,8 +100,8 @@ impl Beside {
 }
 
 /// What a consumer has received by the end of the last closed interval.
-struct SoFar {
-    seat: Seat,
+struct ConsumerProgress {
+    assignment: Assignment,
     messages: u64,
     lag_us: Option<i64>,
 }
@@ -124,7 +124,7 @@ impl Timeline {
     pub(crate) fn new(
         interval: Duration,
         percentiles: Percentiles,
-        consumers: impl Iterator<Item = Seat>,
+        consumers: impl Iterator<Item = Assignment>,
         sections: Sections,
     ) -> Self {
         Self {
@@ -133,12 +133,14 @@ impl Timeline {
             open: BTreeMap::new(),
             first: None,
             sent: 0,
-            consumers: consumers.map(|seat| SoFar { seat, messages: 0, lag_us: None }).collect(),
+            consumers: consumers
+                .map(|assignment| ConsumerProgress { assignment, messages: 0, lag_us: None })
+                .collect(),
             sections,
             latencies: Latencies::default(),
             is_behind: false,
-            during_pause: Beside::default(),
-            otherwise: Beside::default(),
+            during_pause: PauseLatencies::default(),
+            otherwise: PauseLatencies::default(),
             rows: Vec::new(),
             cumulative: Vec::new(),
         }
@@ -210,7 +212,7 @@ impl Timeline {
             consumer.lag_us = lag_us.or(consumer.lag_us);
         }
         self.sent += row.sent;
-        let had = had_by_all(self.consumers.iter().map(|consumer| (consumer.seat, consumer.messages)));
+        let had = had_by_all(self.consumers.iter().map(|consumer| (consumer.assignment, consumer.messages)));
         row.backlog = self.sent.saturating_sub(had);
         row.lag_us = self.consumers.iter().filter_map(|consumer| consumer.lag_us).max();
         row.send_delay = send_delays.summary();
@@ -297,7 +299,7 @@ mod tests {
         Timeline::new(
             SECOND,
             Percentiles::default(),
-            tables.iter().enumerate().map(|(group, &table)| Seat { table, group }),
+            tables.iter().enumerate().map(|(group, &table)| Assignment { table, group }),
             Sections::new(SECOND, false),
         )
     }

@@ -10,12 +10,12 @@ const FIRST_SECONDS: f64 = 10.0;
 const SPACING: f64 = 1.2;
 const CONFIDENCE: f64 = 0.99;
 
-pub(super) struct Looks {
+pub(super) struct StoppingRule {
     objective: Vec<Assertion>,
     next_seconds: f64,
 }
 
-impl Looks {
+impl StoppingRule {
     pub(super) fn new(objective: &[Assertion], rate: Rate) -> Self {
         let objective = objective.iter().filter(|one| one.applies_to(Some(rate))).cloned().collect();
         Self { objective, next_seconds: FIRST_SECONDS }

@@ -2,32 +2,32 @@
 
 use super::capacity::Capacity;
 use super::runs::{Runs, refuse_lossy, resume, say_how_to_resume};
-use super::{Config, Rig, Side, unless_stopped};
+use super::{Config, Session, Side, unless_stopped};
 use crate::analysis::{Assertion, Found, rates_in};
 use crate::exit::{Exit, Failure};
 use crate::model::result::TransportKind;
 use crate::model::units::Rate;
 
 /// Runs each rate on one transport and then on the other, so that both see the machine and the network alike.
-pub(crate) async fn sweep(rig: &mut Rig, runs: &Runs) -> Result<(), Failure> {
-    check(rig, &runs.rates).await?;
-    part_directories(rig, runs.resumes)?;
+pub(crate) async fn sweep(session: &mut Session, runs: &Runs) -> Result<(), Failure> {
+    check(session, &runs.rates).await?;
+    part_directories(session, runs.resumes)?;
     let (mut configs, mut steps) = (Vec::new(), Vec::new());
-    for side in &rig.sides {
+    for side in &session.sides {
         let mut config = Config { rates: runs.rates.clone(), ..side.config.clone() };
-        steps.push(if runs.resumes { resume(&mut config, rig.upgrade)? } else { Vec::new() });
+        steps.push(if runs.resumes { resume(&mut config, session.upgrade)? } else { Vec::new() });
         configs.push(config);
     }
     for (config, _) in configs.iter().zip(&steps).filter(|(_, kept)| !kept.is_empty()) {
-        rig.has_figures_in(&config.output.output_dir);
+        session.has_figures_in(&config.output.output_dir);
     }
     let swept = async {
         for rate in &runs.rates {
             for (config, steps) in configs.iter().zip(&mut steps) {
                 if config.rates.contains(rate) {
-                    rig.sweep(&Config { rates: vec![*rate], ..config.clone() }, steps).await?;
+                    session.sweep(&Config { rates: vec![*rate], ..config.clone() }, steps).await?;
                 }
-                rig.turn();
+                session.turn();
             }
         }
         Ok::<_, Failure>(())
@@ -36,9 +36,9 @@ pub(crate) async fn sweep(rig: &mut Rig, runs: &Runs) -> Result<(), Failure> {
     // The exit code says whether S3 is enough. The answer has what Kafka misses.
     let judged = runs.judge(std::iter::once("delta, ".to_owned()), &steps[..1]);
     if swept.is_err() && steps.iter().any(|steps| !steps.is_empty()) {
-        say_how_to_resume(rig.config());
+        say_how_to_resume(session.config());
     }
-    rig.conclude_or_warn(&runs.objective, swept.is_err());
+    session.conclude_or_warn(&runs.objective, swept.is_err());
     swept?;
     steps.iter().flatten().try_for_each(refuse_lossy)?;
     judged
@@ -46,57 +46,57 @@ pub(crate) async fn sweep(rig: &mut Rig, runs: &Runs) -> Result<(), Failure> {
 
 /// Searches the capacity of one transport and then of the other, and passes each to `found`.
 pub(crate) async fn capacity(
-    rig: &mut Rig,
+    session: &mut Session,
     capacity: &Capacity,
     objective: &[Assertion],
     found: impl Fn(TransportKind, Found),
 ) -> Result<(), Failure> {
-    check(rig, &[capacity.first]).await?;
-    part_directories(rig, false)?;
+    check(session, &[capacity.first]).await?;
+    part_directories(session, false)?;
     let mut judged = Ok(());
     let searched = async {
-        for _ in 0..rig.sides.len() {
-            let transport = rig.config().info.transport();
-            match capacity.find(rig, objective).await {
+        for _ in 0..session.sides.len() {
+            let transport = session.config().info.transport();
+            match capacity.find(session, objective).await {
                 Ok(capacity) => found(transport, capacity),
                 Err(failure) if failure.exit != Exit::AssertionFailed => return Err(failure),
                 Err(failure) if transport == TransportKind::Delta => judged = Err(failure),
                 Err(_) => {}
             }
-            rig.turn();
+            session.turn();
         }
         Ok(())
     }
     .await;
-    rig.conclude_or_warn(objective, searched.is_err());
+    session.conclude_or_warn(objective, searched.is_err());
     searched.and(judged)
 }
 
 /// Finds what would end one transport's turn, before the other takes its time.
-async fn check(rig: &Rig, rates: &[Rate]) -> Result<(), Failure> {
-    for Side { config: Config { info, output, .. }, transport } in &rig.sides {
-        unless_stopped(&rig.stop, transport.check(&info.run, rates)).await?;
+async fn check(session: &Session, rates: &[Rate]) -> Result<(), Failure> {
+    for Side { config: Config { info, output, .. }, transport } in &session.sides {
+        unless_stopped(&session.stop, transport.check(&info.run, rates)).await?;
         // Workers have credentials of their own.
         if info.workers.is_none() {
-            unless_stopped(&rig.stop, transport.rehearse(info, output.keep_data)).await?;
+            unless_stopped(&session.stop, transport.rehearse(info, output.keep_data)).await?;
         }
     }
     Ok(())
 }
 
 /// Gives each transport its directory. Earlier results are replaced, unless the bench `resumes` them.
-fn part_directories(rig: &mut Rig, resumes: bool) -> Result<(), Failure> {
+fn part_directories(session: &mut Session, resumes: bool) -> Result<(), Failure> {
     if !resumes {
-        rig.earlier.add_all(&rig.output_dir);
-    } else if !rates_in(&rig.output_dir).is_empty() {
+        session.earlier.add_all(&session.output_dir);
+    } else if !rates_in(&session.output_dir).is_empty() {
         return Err(Failure::usage(
             "--resume: these results are of one transport; give the same options, or another --output-dir",
         ));
     }
-    rig.earlier.add_report(&rig.output_dir);
-    for side in &mut rig.sides {
+    session.earlier.add_report(&session.output_dir);
+    for side in &mut session.sides {
         side.config = side.config.in_directory(&side.config.info.transport().to_string());
-        rig.earlier.add_report(&side.config.output.output_dir);
+        session.earlier.add_report(&side.config.output.output_dir);
     }
     Ok(())
 }

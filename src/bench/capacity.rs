@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use super::duration::check;
 use super::runs::refuse_lossy;
-use super::{BenchError, Config, Rig};
+use super::{BenchError, Config, Session};
 use crate::analysis::{Assertion, Attempt, Found, Search, in_words, unmet};
 use crate::exit::{Exit, Failure};
 use crate::model::config::RunArgs;
@@ -63,23 +63,29 @@ impl Capacity {
     /// Searches the capacity of the only transport, passes it to `found`, and gives the answer.
     pub(crate) async fn run(
         &self,
-        rig: &mut Rig,
+        session: &mut Session,
         objective: &[Assertion],
         found: impl Fn(TransportKind, Found),
     ) -> Result<(), Failure> {
-        rig.earlier.add_results(&rig.output_dir);
-        let searched =
-            self.find(rig, objective).await.map(|capacity| found(rig.config().info.transport(), capacity));
+        session.earlier.add_results(&session.output_dir);
+        let searched = self
+            .find(session, objective)
+            .await
+            .map(|capacity| found(session.config().info.transport(), capacity));
         let is_over = |failure: &Failure| matches!(failure.exit, Exit::AssertionFailed | Exit::Lossy);
-        rig.conclude_or_warn(objective, searched.as_ref().is_err_and(|failure| !is_over(failure)));
+        session.conclude_or_warn(objective, searched.as_ref().is_err_and(|failure| !is_over(failure)));
         searched
     }
 
-    pub(super) async fn find(&self, rig: &mut Rig, objective: &[Assertion]) -> Result<Found, Failure> {
-        let output_dir = rig.config().output.output_dir.clone();
-        rig.console.note(&format!("looking for the highest rate that is {}", in_words(objective)));
+    pub(super) async fn find(
+        &self,
+        session: &mut Session,
+        objective: &[Assertion],
+    ) -> Result<Found, Failure> {
+        let output_dir = session.config().output.output_dir.clone();
+        session.console.note(&format!("looking for the highest rate that is {}", in_words(objective)));
         let mut steps = Vec::new();
-        let found = self.search(rig, objective, &mut steps).await?;
+        let found = self.search(session, objective, &mut steps).await?;
         steps.iter().try_for_each(refuse_lossy)?;
         let goal = if objective.is_empty() { "is sustained" } else { "meets the objective" };
         let message = format!("no rate that was tried {goal}; {} has them", output_dir.display());
@@ -88,7 +94,7 @@ impl Capacity {
 
     async fn search(
         &self,
-        rig: &mut Rig,
+        session: &mut Session,
         objective: &[Assertion],
         steps: &mut Vec<StepReport>,
     ) -> Result<Option<Found>, Failure> {
@@ -96,16 +102,19 @@ impl Capacity {
         let until = Instant::now() + self.max_time.as_duration();
         while let Some(probe) = search.next() {
             let length = if probe.is_long { self.long } else { self.short };
-            let has_too_few_messages = check("", objective, &[probe.rate], &rig.config().info.run).is_err();
+            let has_too_few_messages =
+                check("", objective, &[probe.rate], &session.config().info.run).is_err();
             if has_too_few_messages || Instant::now() + length.as_duration() > until {
                 break;
             }
-            let config =
-                Config { rates: vec![probe.rate], ..rig.config_with(|run| run.seconds_to_stream = length)? };
-            rig.sweep(&config, steps).await?;
+            let config = Config {
+                rates: vec![probe.rate],
+                ..session.config_with(|run| run.seconds_to_stream = length)?
+            };
+            session.sweep(&config, steps).await?;
             let Some(step) = steps.iter().find(|step| step.rate == probe.rate) else { break };
             let unmet = unmet(objective, step);
-            unmet.iter().for_each(|why| rig.console.note(&format!("rate {}: {why}", probe.rate)));
+            unmet.iter().for_each(|why| session.console.note(&format!("rate {}: {why}", probe.rate)));
             search.record(probe, unmet.is_none());
             attempts.push(Attempt::new(step, length.as_f64(), unmet));
             write_attempts(&config.output.output_dir, &attempts).map_err(BenchError::Results)?;

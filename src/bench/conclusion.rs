@@ -3,25 +3,29 @@
 use std::fmt::Display;
 use std::path::PathBuf;
 
-use super::Rig;
-use crate::analysis::{Answer, Assertion, Study};
+use super::Session;
+use crate::analysis::{Answer, Assertion, ResultSet};
 use crate::output::console::{say, warn};
 use crate::output::{PartialFile, page, short_answer};
 
-impl Rig {
+impl Session {
     /// Reads what the command has measured; `None` if nothing. It `is_partial` if the command ended early.
-    pub(super) fn study(&self, objective: &[Assertion], is_partial: bool) -> Result<Option<Study>, String> {
+    pub(super) fn study(
+        &self,
+        objective: &[Assertion],
+        is_partial: bool,
+    ) -> Result<Option<ResultSet>, String> {
         if self.directories.is_empty() {
             return Ok(None);
         }
-        let mut study = Study::of_command(&self.output_dir, &self.directories, self.upgrade, is_partial)?;
+        let mut study = ResultSet::of_command(&self.output_dir, &self.directories, self.upgrade, is_partial)?;
         // Rates that were kept may have been run with another objective.
-        study.sweeps.iter_mut().for_each(|sweep| sweep.question.objective = objective.to_vec());
+        study.sweeps.iter_mut().for_each(|sweep| sweep.context.objective = objective.to_vec());
         Ok(Some(study))
     }
 
     /// Writes the report of a study, and prints its answer.
-    pub(super) fn conclude(&self, study: &Study) -> Result<(), String> {
+    pub(super) fn conclude(&self, study: &ResultSet) -> Result<(), String> {
         let answer = study.answer()?;
         let report = self.write_report(study, &answer);
         say(&format!("\n{}", short_answer(&answer, report.as_deref())));
@@ -36,7 +40,7 @@ impl Rig {
     }
 
     /// The results are whole without their report, so a failure is only a warning.
-    fn write_report(&self, study: &Study, answer: &Answer) -> Option<PathBuf> {
+    fn write_report(&self, study: &ResultSet, answer: &Answer) -> Option<PathBuf> {
         let name = if study.is_partial && self.earlier.is_kept() { page::PARTIAL_FILE } else { page::FILE };
         let file = self.output_dir.join(name);
         let page = page::page(study, answer).map_err(std::io::Error::other);

@@ -10,14 +10,14 @@ use crate::analysis::{rates_in, result_directories};
 use crate::output::{self, page};
 
 #[derive(Default)]
-pub(crate) struct Earlier {
+pub(crate) struct PreviousResults {
     /// The directories whose reports are replaced.
     reports: Vec<PathBuf>,
     /// Those whose results are replaced, whatever their rates.
     results: Vec<PathBuf>,
 }
 
-impl Earlier {
+impl PreviousResults {
     pub(super) fn add_report(&mut self, directory: &Path) {
         self.reports.push(directory.to_owned());
     }

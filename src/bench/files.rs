@@ -12,13 +12,13 @@ use crate::model::units::Rate;
 use crate::output::{self, Hlog, PartialFile, RateCsv, partial_name};
 
 /// The files that a consumer writes.
-pub(super) struct Received {
+pub(super) struct ConsumerPaths {
     pub(super) rows: PathBuf,
     pub(super) hlog: PathBuf,
     pub(super) raw: PathBuf,
 }
 
-impl Received {
+impl ConsumerPaths {
     fn new(directory: &Path, name: &str) -> Self {
         let file = |ending: &str| directory.join(format!("{name}.{ending}"));
         Self { rows: file("csv"), hlog: file("hlog"), raw: file("raw.csv") }
@@ -32,9 +32,9 @@ impl Received {
 /// The result files of one rate.
 pub(super) struct Files {
     /// The files of each consumer. A single consumer writes those of the rate.
-    pub(super) consumers: Vec<Received>,
+    pub(super) consumers: Vec<ConsumerPaths>,
     /// The files of the rate, with the figures of all consumers.
-    whole: Received,
+    whole: ConsumerPaths,
     intervals: PathBuf,
     json: PathBuf,
     /// The path that all files of individual consumers begin with, if there are several consumers.
@@ -48,8 +48,8 @@ impl Files {
             _ => format!("{rate}.consumer-{number}"),
         };
         Self {
-            consumers: (1..=consumers).map(|number| Received::new(directory, &name(number))).collect(),
-            whole: Received::new(directory, &rate.to_string()),
+            consumers: (1..=consumers).map(|number| ConsumerPaths::new(directory, &name(number))).collect(),
+            whole: ConsumerPaths::new(directory, &rate.to_string()),
             intervals: directory.join(format!("{rate}.intervals.csv")),
             json: directory.join(format!("{rate}.json")),
             consumer: directory.join(format!("{rate}.consumer-")),
@@ -107,7 +107,7 @@ impl Files {
         let mut rows = RateCsv::new(PartialFile::create(&self.whole.rows)?)?;
         cumulative.iter().try_for_each(|row| rows.row(row))?;
         rows.into_inner()?.flush()?;
-        let open = |consumer: &Received| File::open(partial_name(&consumer.hlog)).map(BufReader::new);
+        let open = |consumer: &ConsumerPaths| File::open(partial_name(&consumer.hlog)).map(BufReader::new);
         let run = self.consumers.first().map(|first| output::run_line(open(first)?)).transpose()?.flatten();
         let logs = self.consumers.iter().map(open).collect::<io::Result<_>>()?;
         Hlog::new(PartialFile::create(&self.whole.hlog)?)?.add_up(run.as_deref(), logs)?.flush()
@@ -117,7 +117,7 @@ impl Files {
     /// for finished once it is there.
     pub(super) fn promote(&self) -> io::Result<()> {
         self.discard_whole()?;
-        let received = self.consumers.iter().chain([&self.whole]).flat_map(Received::all);
+        let received = self.consumers.iter().chain([&self.whole]).flat_map(ConsumerPaths::all);
         received.chain([&self.intervals, &self.json]).try_for_each(|file| output::promote(file))
     }
 }

@@ -12,9 +12,9 @@ mod earlier;
 mod files;
 mod growth;
 mod problem;
-mod rig;
 mod roles;
 pub(crate) mod runs;
+mod session;
 mod step;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -37,8 +37,8 @@ use crate::transport::Transport;
 use files::Files;
 
 pub(crate) use console::Console;
-pub(crate) use earlier::Earlier;
-pub(crate) use rig::{Rig, Side, now};
+pub(crate) use earlier::PreviousResults;
+pub(crate) use session::{Session, Side, now};
 use step::Step;
 
 /// The file that lists the rates of a sweep.
@@ -112,7 +112,7 @@ pub(crate) struct Sweep<'a> {
     /// later.
     pub(crate) steps: &'a mut Vec<StepReport>,
     /// What the first finished rate replaces.
-    pub(crate) earlier: &'a mut Earlier,
+    pub(crate) earlier: &'a mut PreviousResults,
 }
 
 impl Sweep<'_> {

@@ -9,12 +9,12 @@ use tokio::time::Instant;
 
 use super::deadlines::IdleTimeout;
 use super::problem::{Problem, ended_early};
-use crate::launch::{Said, Worker};
+use crate::launch::{Worker, WorkerEvent};
 use crate::measure::{Commit, Lateness};
 use crate::model::bill::{Loads, RoleLoads};
 use crate::model::config::RunArgs;
 use crate::model::events::{Consumed, Ended, Produced};
-use crate::model::groups::{Seat, had_by_all};
+use crate::model::groups::{Assignment, had_by_all};
 use crate::model::lease::{LeaseLoss, LostLease};
 use crate::model::result::Process;
 use crate::model::role::{Kind, Role, ready_timeout};
@@ -22,13 +22,13 @@ use crate::model::workload::Arrival;
 use crate::roles::Timeout;
 
 /// The final report of a process.
-pub(super) enum Account {
+pub(super) enum FinalReport {
     Produced(Box<Produced>),
     Consumed(Box<Consumed>),
 }
 
 /// A process that was started.
-pub(super) struct Running {
+pub(super) struct RoleProcess {
     pub(super) worker: Box<dyn Worker>,
     pub(super) name: String,
     pub(super) has_ended: bool,
@@ -36,7 +36,7 @@ pub(super) struct Running {
     /// Its number within its role, from 1.
     pub(super) number: u16,
     /// The table that it writes to or reads, and a consumer's group.
-    pub(super) seat: Seat,
+    pub(super) assignment: Assignment,
     pub(super) is_ready: bool,
     pub(super) idle: IdleTimeout,
     /// Messages handed over or delivered.
@@ -53,10 +53,10 @@ pub(super) struct Running {
     /// How late a consumer's commits have come.
     pub(super) commits: Vec<Commit>,
     pub(super) loads: Option<Box<RoleLoads>>,
-    pub(super) account: Option<Account>,
+    pub(super) account: Option<FinalReport>,
 }
 
-impl Running {
+impl RoleProcess {
     pub(super) fn new(worker: Box<dyn Worker>, role: &Role) -> Self {
         Self {
             worker,
@@ -64,7 +64,7 @@ impl Running {
             has_ended: false,
             kind: role.kind,
             number: role.number,
-            seat: role.info.run.seat_of(role.number),
+            assignment: role.info.run.assignment_of(role.number),
             is_ready: false,
             idle: IdleTimeout::new(ready_timeout(&role.info)),
             messages: 0,
@@ -89,8 +89,8 @@ impl Running {
         self.has_ended = true;
         match &self.account {
             _ if self.lost_lease.is_some() => Ok(()),
-            Some(Account::Produced(_)) if status.success() || self.is_asked_to_end => Ok(()),
-            Some(Account::Consumed(consumed)) => match consumed.summary.ended {
+            Some(FinalReport::Produced(_)) if status.success() || self.is_asked_to_end => Ok(()),
+            Some(FinalReport::Consumed(consumed)) => match consumed.summary.ended {
                 Ended::Interrupted if !self.is_asked_to_end => Err(Problem::Interrupted),
                 Ended::StillSending => Err(Problem::NotAlone),
                 _ => Ok(()),
@@ -102,15 +102,15 @@ impl Running {
 
 /// All processes of a rate.
 #[derive(Default)]
-pub(super) struct Roles(pub(super) Vec<Running>);
+pub(super) struct Roles(pub(super) Vec<RoleProcess>);
 
 impl Roles {
-    pub(super) fn of(&self, kind: Kind) -> impl Iterator<Item = &Running> {
+    pub(super) fn of(&self, kind: Kind) -> impl Iterator<Item = &RoleProcess> {
         self.0.iter().filter(move |process| process.kind == kind)
     }
 
     /// The processes that have not ended.
-    pub(super) fn running(&mut self) -> impl Iterator<Item = &mut Running> {
+    pub(super) fn running(&mut self) -> impl Iterator<Item = &mut RoleProcess> {
         self.0.iter_mut().filter(|process| !process.has_ended)
     }
 
@@ -126,7 +126,7 @@ impl Roles {
     }
 
     /// Waits for the next event, or the end, of a running process. Returns it with the index of the process. Cancel safe.
-    pub(super) async fn next(&mut self) -> (usize, std::io::Result<Said>) {
+    pub(super) async fn next(&mut self) -> (usize, std::io::Result<WorkerEvent>) {
         let running = self.0.iter_mut().enumerate().filter(|(_, process)| !process.has_ended);
         let next =
             running.map(|(index, process)| Box::pin(async move { (index, process.worker.next().await) }));
@@ -146,7 +146,7 @@ impl Roles {
 
     /// The number of messages that every group has received.
     pub(super) fn received(&self) -> u64 {
-        had_by_all(self.of(Kind::Consumer).map(|consumer| (consumer.seat, consumer.messages)))
+        had_by_all(self.of(Kind::Consumer).map(|consumer| (consumer.assignment, consumer.messages)))
     }
 
     /// The lateness of each table's commits for each group.
@@ -154,7 +154,7 @@ impl Roles {
         let new = || Lateness::new(run.commit.interval(), run.arrival.arrival != Arrival::Uniform);
         let mut all = BTreeMap::new();
         for consumer in self.of(Kind::Consumer) {
-            let lateness = all.entry(consumer.seat).or_insert_with(new);
+            let lateness = all.entry(consumer.assignment).or_insert_with(new);
             consumer.commits.iter().for_each(|&commit| lateness.add(commit));
         }
         all.into_values().collect()
@@ -162,9 +162,11 @@ impl Roles {
 
     /// Whether the process at `index` lost its lease, and another consumer in its seat is left to get its messages.
     pub(super) fn is_replaced(&self, index: usize) -> bool {
-        let Running { lost_lease, seat, .. } = &self.0[index];
+        let RoleProcess { lost_lease, assignment, .. } = &self.0[index];
         lost_lease.is_some()
-            && self.of(Kind::Consumer).any(|other| other.seat == *seat && other.lost_lease.is_none())
+            && self
+                .of(Kind::Consumer)
+                .any(|other| other.assignment == *assignment && other.lost_lease.is_none())
     }
 
     pub(super) fn lost_leases(&self) -> Vec<LostLease> {
@@ -177,7 +179,7 @@ impl Roles {
     /// The requests a second of all, if they use a store.
     pub(super) fn loads(&self) -> Option<Loads> {
         let sending_seconds = self.0.iter().filter_map(|process| match &process.account {
-            Some(Account::Produced(produced)) => Some(produced.summary.sending_seconds),
+            Some(FinalReport::Produced(produced)) => Some(produced.summary.sending_seconds),
             _ => None,
         });
         let seconds = sending_seconds.fold(0.0, f64::max);
@@ -200,12 +202,12 @@ impl Roles {
     /// The final reports of the producers and of the consumers.
     pub(super) fn accounts(self) -> (Vec<Process<Produced>>, Vec<Process<Consumed>>) {
         let (mut producers, mut consumers) = (Vec::new(), Vec::new());
-        for Running { name, number, seat: Seat { table, .. }, account, .. } in self.0 {
+        for RoleProcess { name, number, assignment: Assignment { table, .. }, account, .. } in self.0 {
             match account {
-                Some(Account::Produced(account)) => {
+                Some(FinalReport::Produced(account)) => {
                     producers.push(Process { name, number, table, account: *account });
                 }
-                Some(Account::Consumed(account)) => {
+                Some(FinalReport::Consumed(account)) => {
                     consumers.push(Process { name, number, table, account: *account });
                 }
                 None => {}

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::files::Files;
-use super::{BenchError, Config, Rig};
+use super::{BenchError, Config, Session};
 use crate::analysis::{self, Assertion, RateResult, Upgrade, rates_in};
 use crate::exit::{Exit, Failure};
 use crate::model::groups::not_whole;
@@ -24,27 +24,27 @@ impl Runs {
     /// `compare` gets the directories of the runs, if all of them are finished and none is lossy.
     pub(crate) async fn run(
         self,
-        rig: &mut Rig,
+        session: &mut Session,
         compare: impl FnOnce(&[PathBuf]) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
-        let mut first = Config { rates: self.rates.clone(), ..rig.config().clone() };
-        let kept = if self.resumes { resume(&mut first, rig.upgrade)? } else { Vec::new() };
-        rig.earlier.add_report(&first.output.output_dir);
+        let mut first = Config { rates: self.rates.clone(), ..session.config().clone() };
+        let kept = if self.resumes { resume(&mut first, session.upgrade)? } else { Vec::new() };
+        session.earlier.add_report(&first.output.output_dir);
         let mut configs = match self.repeat {
             1 => vec![first],
             _ => {
-                rig.earlier.add_all(&first.output.output_dir);
+                session.earlier.add_all(&first.output.output_dir);
                 (1..=self.repeat).map(|number| first.in_directory(&number.to_string())).collect()
             }
         };
         let (mut runs, mut swept) = (Vec::new(), Ok(()));
         for (number, config) in (1..).zip(&mut configs) {
             if self.repeat > 1 {
-                rig.console.note(&format!("run {number} of {}", self.repeat));
+                session.console.note(&format!("run {number} of {}", self.repeat));
                 config.info.begun = super::now();
             }
             let mut steps = kept.clone();
-            swept = rig.sweep(config, &mut steps).await;
+            swept = session.sweep(config, &mut steps).await;
             runs.push(steps);
             if swept.is_err() {
                 break;
@@ -54,11 +54,11 @@ impl Runs {
         let judged = self.judge((1..).map(name), &runs);
         let is_partial = swept.is_err();
         let whole = swept.and_then(|()| runs.iter().flatten().try_for_each(refuse_lossy));
-        let compared = whole.and_then(|()| compare(&rig.directories));
-        if is_partial && self.repeat == 1 && rig.has_results {
-            say_how_to_resume(rig.config());
+        let compared = whole.and_then(|()| compare(&session.directories));
+        if is_partial && self.repeat == 1 && session.has_results {
+            say_how_to_resume(session.config());
         }
-        rig.conclude_or_warn(&self.objective, is_partial);
+        session.conclude_or_warn(&self.objective, is_partial);
         compared.and(judged)
     }
 

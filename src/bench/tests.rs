@@ -22,7 +22,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::*;
-use crate::analysis::{Answer, Question};
+use crate::analysis::{Answer, RunContext};
 use crate::launch::fake::{Actor, Fake};
 use crate::model::config::defaults;
 use crate::model::events::Event;
@@ -44,7 +44,7 @@ pub(crate) fn config_of(flags: &str, directory: &Path) -> Config {
 
 /// All findings and tables of these rates.
 fn everything(info: &RunInfo, steps: &[StepReport]) -> String {
-    let answer = Answer::from_steps(&Vec::from_iter(steps), &Question::of(info));
+    let answer = Answer::from_steps(&Vec::from_iter(steps), &RunContext::of(info));
     format!("{answer}\n{}", output::findings::of_sweep(info, steps))
 }
 
@@ -64,7 +64,7 @@ pub(crate) async fn run_sweep(
         stop,
         console,
         steps: &mut steps,
-        earlier: &mut Earlier::default(),
+        earlier: &mut PreviousResults::default(),
     }
     .run()
     .await;

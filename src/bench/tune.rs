@@ -4,9 +4,9 @@
 use std::cmp::Ordering;
 
 use super::runs::refuse_lossy;
-use super::{Config, Rig};
+use super::{Config, Session};
 use crate::analysis::{
-    Decision, Deployment, Kind, Question, Study, cheapest, decision, expense, interval_name,
+    Decision, Deployment, Kind, ResultSet, RunContext, cheapest, decision, expense, interval_name,
 };
 use crate::exit::{Exit, Failure};
 use crate::model::config::{CommitInterval, GroupCommitArgs};
@@ -16,37 +16,37 @@ use crate::model::units::{Rate, Seconds};
 /// Finds the cheapest run that is sustained and meets the objective of the rig's configuration, and passes its settings to
 /// `found`. A run that confirms an interval lasts for `max` at most.
 pub(crate) async fn run(
-    rig: &mut Rig,
+    session: &mut Session,
     rate: Rate,
     intervals: &[CommitInterval],
     max: Seconds,
-    found: impl FnOnce(&Question),
+    found: impl FnOnce(&RunContext),
 ) -> Result<(), Failure> {
     // An interval that the other options rule out is refused before anything is run.
-    let mut tried = Vec::<Tried>::new();
+    let mut tried = Vec::<Candidate>::new();
     for &interval in intervals {
-        for config in candidates(rig, rate, interval)? {
+        for config in candidates(session, rate, interval)? {
             if tried.iter().all(|one| one.config.output.output_dir != config.output.output_dir) {
-                tried.push(Tried { config, step: None });
+                tried.push(Candidate { config, step: None });
             }
         }
     }
-    rig.earlier.add_all(&rig.output_dir);
+    session.earlier.add_all(&session.output_dir);
     let ran = async {
         for one in &mut tried {
-            one.run(rig).await?;
+            one.run(session).await?;
         }
-        confirm(rig, &mut tried, max).await
+        confirm(session, &mut tried, max).await
     }
     .await;
     let steps = Vec::from_iter(tried.into_iter().filter_map(|one| one.step));
-    let objective = Question::of(&rig.config().info).objective;
-    let concluded = rig.study(&objective, ran.is_err()).and_then(|study| {
+    let objective = RunContext::of(&session.config().info).objective;
+    let concluded = session.study(&objective, ran.is_err()).and_then(|study| {
         let Some(study) = study else { return Ok(false) };
         let best = cheapest(&study.sweeps)
             .filter(|_| ran.is_ok() && steps.iter().all(|step| refuse_lossy(step).is_ok()));
-        let has_best = best.inspect(|best| found(&best.question)).is_some();
-        rig.conclude(&Study { kind: Kind::Tuning, ..study }).map(|()| has_best)
+        let has_best = best.inspect(|best| found(&best.context)).is_some();
+        session.conclude(&ResultSet { kind: Kind::Tuning, ..study }).map(|()| has_best)
     });
     ran?;
     let has_best = concluded.map_err(Failure::runtime)?;
@@ -58,15 +58,15 @@ pub(crate) async fn run(
 
 /// The run of an interval as the options have it, and one with the other way to commit if that may do better. Group commit
 /// saves requests where producers keep a table busy, and is slow where they send now and then.
-fn candidates(rig: &Rig, rate: Rate, interval: CommitInterval) -> Result<Vec<Config>, Failure> {
+fn candidates(session: &Session, rate: Rate, interval: CommitInterval) -> Result<Vec<Config>, Failure> {
     let with = |group_commit, ending: &str| {
-        let config = rig.config_with(|run| {
+        let config = session.config_with(|run| {
             (run.commit.autocommit_duration_ms, run.group_commit) = (interval, group_commit)
         })?;
         let name = interval_name(interval).replace(' ', "") + ending;
         Ok::<_, Failure>(Config { rates: vec![rate], ..config.in_directory(&name) })
     };
-    let given = rig.given.0.group_commit;
+    let given = session.given.0.group_commit;
     let plain = with(given, "")?;
     let run = &plain.info.run;
     let other = match run.group_commit.is_on() {
@@ -82,30 +82,30 @@ fn candidates(rig: &Rig, rate: Rate, interval: CommitInterval) -> Result<Vec<Con
 }
 
 /// A commit interval, and the result of its last run.
-struct Tried {
+struct Candidate {
     config: Config,
     step: Option<StepReport>,
 }
 
-impl Tried {
-    async fn run(&mut self, rig: &mut Rig) -> Result<(), Failure> {
+impl Candidate {
+    async fn run(&mut self, session: &mut Session) -> Result<(), Failure> {
         let info = &self.config.info;
         let length =
             if info.until_decided { ", until it is decided (--max-seconds limits that)" } else { "" };
-        rig.console.note(&format!("commit interval {}{length}", Question::of(info).commits_name()));
+        session.console.note(&format!("commit interval {}{length}", RunContext::of(info).commits_name()));
         let mut finished = Vec::new();
-        let ran = rig.sweep(&self.config, &mut finished).await;
+        let ran = session.sweep(&self.config, &mut finished).await;
         self.step = finished.pop().or(self.step.take());
         ran
     }
 }
 
 /// Runs the cheapest interval that may meet the objective until that is decided, and the next if it doesn't.
-async fn confirm(rig: &mut Rig, tried: &mut [Tried], max: Seconds) -> Result<(), Failure> {
-    let (question, run) = (Question::of(&rig.config().info), &rig.config().info.run);
+async fn confirm(session: &mut Session, tried: &mut [Candidate], max: Seconds) -> Result<(), Failure> {
+    let (context, run) = (RunContext::of(&session.config().info), &session.config().info.run);
     // A lossy run outweighs any choice, and its files must stay.
     let is_lossy = tried.iter().flat_map(|one| &one.step).any(|step| refuse_lossy(step).is_err());
-    if question.objective.is_empty()
+    if context.objective.is_empty()
         || max <= run.seconds_to_stream
         || run.consumer_pause.is_some()
         || is_lossy
@@ -113,22 +113,22 @@ async fn confirm(rig: &mut Rig, tried: &mut [Tried], max: Seconds) -> Result<(),
         return Ok(());
     }
     let mut by_expense = Vec::from_iter(tried);
-    let of = |one: &Tried| one.step.as_ref().map(expense);
+    let of = |one: &Candidate| one.step.as_ref().map(expense);
     by_expense.sort_by(|a, b| of(a).partial_cmp(&of(b)).unwrap_or(Ordering::Equal));
     for one in by_expense {
         let is_worth_it = |step: &StepReport| {
-            decision(&question.objective, step) == Decision::Undecided && question.can_be_decided(step, max)
+            decision(&context.objective, step) == Decision::Undecided && context.can_be_decided(step, max)
         };
         if one.step.as_ref().is_some_and(is_worth_it) && !one.config.info.until_decided {
-            let longer = rig.config_with(|run| {
+            let longer = session.config_with(|run| {
                 run.commit = one.config.info.run.commit.clone();
                 run.group_commit = one.config.info.run.group_commit;
                 run.last_at_most(max);
             })?;
             one.config.info = RunInfo { until_decided: true, ..longer.info };
-            one.run(rig).await?;
+            one.run(session).await?;
         }
-        if one.step.as_ref().is_some_and(|step| question.is_met(step)) {
+        if one.step.as_ref().is_some_and(|step| context.is_met(step)) {
             break;
         }
     }

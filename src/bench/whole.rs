@@ -36,7 +36,9 @@ pub(super) fn consumer(
 ) -> Option<(ConsumerSummary, Vec<SubscriptionReport>)> {
     let (percentiles, mut names) = (&run.percentiles.percentiles, run.subscription.names());
     let (mut all, mut groups, mut subscriptions) = (Sample::default(), Vec::new(), Vec::new());
-    for members in processes.chunk_by_mut(|a, b| run.seat_of(a.number).group == run.seat_of(b.number).group) {
+    for members in
+        processes.chunk_by_mut(|a, b| run.assignment_of(a.number).group == run.assignment_of(b.number).group)
+    {
         let mut sample = Sample::default();
         members
             .iter_mut()

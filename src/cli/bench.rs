@@ -21,7 +21,7 @@ use crate::model::config::MAX_UNTIL_DECIDED;
 use crate::model::units::{Rate, Seconds, grouped};
 use crate::output::console::{self, say};
 use crate::output::short_answer;
-pub(super) use length::Length;
+pub(super) use length::DurationArg;
 pub(super) use objective::ObjectiveArgs;
 pub(super) use setup::SetupArgs;
 
@@ -32,7 +32,7 @@ pub(super) use setup::SetupArgs;
 #[derive(Debug, ClapArgs)]
 #[command(override_usage = "s3mq bench [OPTIONS] --rate <PER_SECOND>
        s3mq bench [OPTIONS] --range-start <PER_SECOND> --range-end <PER_SECOND> --range-step <PER_SECOND>")]
-#[command(mut_arg("seconds_to_stream", Length::option))]
+#[command(mut_arg("seconds_to_stream", DurationArg::option))]
 pub(super) struct Args {
     /// Messages per second, instead of a range
     #[arg(long, value_name = "PER_SECOND", conflicts_with_all = ["range_start", "range_end", "range_step"])]
@@ -70,7 +70,7 @@ pub(super) struct Args {
     baseline: BaselineArgs,
 
     #[command(flatten)]
-    length: Length,
+    length: DurationArg,
 
     #[command(flatten)]
     setup: SetupArgs,
@@ -118,20 +118,22 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let mut setup = args.length.read(args.setup, limit)?;
     let objective = args.objective.record(&mut setup.info, &rates)?;
     let baseline = args.baseline.read(&setup.info, args.repeat, &setup.args.output.output_dir)?;
-    let mut rig = setup.start(&rates).await?;
+    let mut session = setup.start(&rates).await?;
     let runs = Runs { rates, objective, repeat: args.repeat, resumes: args.resume };
     let ran = async {
-        if rig.sides.len() > 1 {
-            return both::sweep(&mut rig, &runs).await;
+        if session.sides.len() > 1 {
+            return both::sweep(&mut session, &runs).await;
         }
         if let Some(baseline) = &baseline {
-            baseline.check(&rig.config().info, &runs.rates)?;
+            baseline.check(&session.config().info, &runs.rates)?;
         }
-        runs.run(&mut rig, |directories| baseline.map_or(Ok(()), |baseline| baseline.compare(directories)))
-            .await
+        runs.run(&mut session, |directories| {
+            baseline.map_or(Ok(()), |baseline| baseline.compare(directories))
+        })
+        .await
     }
     .await;
-    rig.end(ran).await.map(|()| Exit::Ok)
+    session.end(ran).await.map(|()| Exit::Ok)
 }
 
 impl Args {
@@ -139,7 +141,7 @@ impl Args {
     fn limit(&self, rates: &[Rate]) -> Seconds {
         rates
             .last()
-            .map_or(MAX_UNTIL_DECIDED, |&highest| Length::limit(&self.setup, highest, MAX_UNTIL_DECIDED))
+            .map_or(MAX_UNTIL_DECIDED, |&highest| DurationArg::limit(&self.setup, highest, MAX_UNTIL_DECIDED))
     }
 
     fn rates(&self) -> Result<Vec<Rate>, Failure> {

@@ -2,7 +2,7 @@
 
 use clap::Args as ClapArgs;
 
-use super::bench::{Length, ObjectiveArgs, SetupArgs};
+use super::bench::{DurationArg, ObjectiveArgs, SetupArgs};
 use crate::analysis::Found;
 use crate::bench::both;
 use crate::bench::capacity::Capacity;
@@ -15,7 +15,7 @@ use crate::output::console::{say, say_json};
 /// Doubles the rate from 1,000 messages a second until it fails twice, then bisects to within 5 %. A run that is three times
 /// as long confirms the result.
 #[derive(Debug, ClapArgs)]
-#[command(mut_arg("seconds_to_stream", |arg| Length::option(arg).default_value("20").help("How long each rate streams")),
+#[command(mut_arg("seconds_to_stream", |arg| DurationArg::option(arg).default_value("20").help("How long each rate streams")),
           mut_arg("output_dir", |arg| arg.default_value("capacity-results")))]
 pub(super) struct Args {
     #[command(flatten)]
@@ -30,7 +30,7 @@ pub(super) struct Args {
     max_seconds: Seconds,
 
     #[command(flatten)]
-    length: Length,
+    length: DurationArg,
 
     #[command(flatten)]
     setup: SetupArgs,
@@ -60,10 +60,10 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         let of = if has_kafka { format!(" ({transport})") } else { String::new() };
         say(&format!("capacity: {} messages/s{of}", found.rate));
     };
-    let mut rig = setup.start(&[capacity.first]).await?;
-    let searched = match rig.sides.len() {
-        1 => capacity.run(&mut rig, &objective, announce).await,
-        _ => both::capacity(&mut rig, &capacity, &objective, announce).await,
+    let mut session = setup.start(&[capacity.first]).await?;
+    let searched = match session.sides.len() {
+        1 => capacity.run(&mut session, &objective, announce).await,
+        _ => both::capacity(&mut session, &capacity, &objective, announce).await,
     };
-    rig.end(searched).await.map(|()| Exit::Ok)
+    session.end(searched).await.map(|()| Exit::Ok)
 }

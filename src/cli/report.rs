@@ -6,7 +6,7 @@ use clap::Args as ClapArgs;
 
 use super::storage::StorageArgs;
 use super::stored_results;
-use crate::analysis::Study;
+use crate::analysis::ResultSet;
 use crate::compat::formats::upgrade;
 use crate::exit::{Exit, Failure};
 use crate::output::console::{say, warn};
@@ -36,7 +36,7 @@ pub(super) struct Args {
 
 pub(super) async fn run(mut args: Args) -> Result<Exit, Failure> {
     let _copies = stored_results::fetch(args.directories.iter_mut().collect(), &args.storage).await?;
-    let study = Study::read(&args.directories, upgrade).map_err(Failure::usage)?;
+    let study = ResultSet::read(&args.directories, upgrade).map_err(Failure::usage)?;
     study.sweeps.iter().flat_map(|sweep| &sweep.notes).for_each(|note| warn(note));
     let answer = study.answer().map_err(Failure::usage)?;
     match (args.markdown, args.output) {

@@ -2,9 +2,9 @@
 
 use clap::Args as ClapArgs;
 
-use super::bench::{Length, ObjectiveArgs, SetupArgs};
+use super::bench::{DurationArg, ObjectiveArgs, SetupArgs};
 use super::config_file::{given_flags, is_typed};
-use crate::analysis::{Assertion, Question, interval_name};
+use crate::analysis::{Assertion, RunContext, interval_name};
 use crate::bench::{duration, tune};
 use crate::exit::{Exit, Failure};
 use crate::model::config::{CommitArgs, CommitInterval, RunArgs, defaults};
@@ -19,7 +19,7 @@ const DURATION_HELP: &str = "How long each interval runs, or `auto`: until its o
 /// A shorter interval lowers the latency and takes more requests. Runs each interval, with and without group commit where
 /// producers share a table, and then the cheapest that may meet the objective until that is decided. Prints a bench command with the winner.
 #[derive(Debug, ClapArgs)]
-#[command(mut_arg("seconds_to_stream", |arg| Length::option(arg).default_value("20").help(DURATION_HELP)),
+#[command(mut_arg("seconds_to_stream", |arg| DurationArg::option(arg).default_value("20").help(DURATION_HELP)),
           mut_arg("output_dir", |arg| arg.default_value("tune-results")),
           mut_arg("autocommit_duration_ms", |arg| arg.hide(true)))]
 pub(super) struct Args {
@@ -44,7 +44,7 @@ pub(super) struct Args {
     max_seconds: Seconds,
 
     #[command(flatten)]
-    length: Length,
+    length: DurationArg,
 
     #[command(flatten)]
     setup: SetupArgs,
@@ -54,7 +54,7 @@ pub(super) async fn run(mut args: Args) -> Result<Exit, Failure> {
     if is_typed(|name| name == "commit-interval") {
         return Err(Failure::usage("--commit-interval is what is looked for: give --commit-intervals"));
     }
-    let limit = Length::limit(&args.setup, args.rate, args.max_seconds);
+    let limit = DurationArg::limit(&args.setup, args.rate, args.max_seconds);
     let objective = args.objective.only_for(Some(args.rate));
     // Only whole commit intervals are measured, so the longest one needs the longest run.
     let commits =
@@ -72,21 +72,21 @@ pub(super) async fn run(mut args: Args) -> Result<Exit, Failure> {
     let objective = objective.record(&mut setup.info, &[args.rate])?;
     setup.info.run.commit = base;
     // By now, a payload file has set the size of the messages.
-    let max = Length::limit(&setup.args, args.rate, args.max_seconds);
+    let max = DurationArg::limit(&setup.args, args.rate, args.max_seconds);
     let run = setup.info.run.clone();
-    let mut rig = setup.start(&[args.rate]).await?;
-    let found = |best: &Question| {
+    let mut session = setup.start(&[args.rate]).await?;
+    let found = |best: &RunContext| {
         say(&format!(
             "to confirm it in a longer run:\n    {}",
             bench_command(args.rate, best, &objective, &run)
         ));
     };
-    let tuned = tune::run(&mut rig, args.rate, &args.commit_intervals, max, found).await;
-    rig.end(tuned).await.map(|()| Exit::Ok)
+    let tuned = tune::run(&mut session, args.rate, &args.commit_intervals, max, found).await;
+    session.end(tuned).await.map(|()| Exit::Ok)
 }
 
 /// The bench with the commits of the `best` run, and otherwise the options of this command.
-fn bench_command(rate: Rate, best: &Question, objective: &[Assertion], run: &RunArgs) -> String {
+fn bench_command(rate: Rate, best: &RunContext, objective: &[Assertion], run: &RunArgs) -> String {
     let own = [
         "rate",
         "slo",

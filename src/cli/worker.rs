@@ -6,7 +6,7 @@ use super::VERSION;
 use super::storage::{StorageArgs, connect};
 use super::transport::names_a_cluster;
 use crate::exit::{Exit, Failure, interrupted};
-use crate::launch::fleet::{Hello, Run, work};
+use crate::launch::fleet::{Registration, Run, work};
 use crate::launch::local::{Local, StoreFlags};
 use crate::model::fleet::{JOIN_TIMEOUT, Side};
 use crate::model::kafka::KafkaArgs;
@@ -31,7 +31,7 @@ pub(super) struct Args {
     role: Option<Side>,
 
     /// Name of this worker in results and errors [default: HOST-PID]
-    #[arg(long, value_parser = Hello::parse_name)]
+    #[arg(long, value_parser = Registration::parse_name)]
     name: Option<String>,
 
     /// How long to wait for the leader
@@ -59,7 +59,8 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let launcher = Local { store: StoreFlags { flags, environment }, verbose: args.verbose };
     let connecting = connect(config, &args.run.prefix, args.storage.create_bucket, |_| {});
     let store = stop.run_until_cancelled(connecting).await.ok_or_else(interrupted)??;
-    let (run, mut hello) = (Run::new(store, &args.run.prefix), Hello::new(VERSION, args.name, args.role));
+    let (run, mut hello) =
+        (Run::new(store, &args.run.prefix), Registration::new(VERSION, args.name, args.role));
     hello.has_kafka = cluster.is_some();
     say(&format!("s3mq {VERSION}, worker {} for {run}", hello.host.name));
     work(&run, &hello, &launcher, Anchor::now(), args.join_timeout_seconds.as_duration(), &stop).await?;

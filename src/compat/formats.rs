@@ -2,12 +2,12 @@
 
 use serde_json::{Value, json};
 
-use crate::analysis::Lacks;
+use crate::analysis::MissingFields;
 use crate::model::result::{FORMAT_FIELD, readable_format};
 use crate::model::store::{StoreKind, StoreTraits};
 
 /// Gives a `{rate}.json` the shape that this build writes. What is no result is left for deserialization to refuse.
-pub(crate) fn upgrade(file: &mut Value) -> Result<Lacks, String> {
+pub(crate) fn upgrade(file: &mut Value) -> Result<MissingFields, String> {
     let format = match file.get(FORMAT_FIELD) {
         Some(version) => readable_format(version)?,
         None if file.pointer("/result/producers").is_some() => 2,
@@ -19,7 +19,7 @@ pub(crate) fn upgrade(file: &mut Value) -> Result<Lacks, String> {
         file.get_mut("result").into_iter().for_each(upgrade_first_result);
     }
     let header = file["result"]["producer"]["store_server"].as_str().map(str::to_owned);
-    let Some(run) = file.get_mut("run") else { return Ok(Lacks::default()) };
+    let Some(run) = file.get_mut("run") else { return Ok(MissingFields::default()) };
     fill(run, "", json!({ "tags": {}, "subscription": null }));
     let facts = store_facts(run, header.as_deref());
     fill(run, "", facts);
@@ -28,7 +28,7 @@ pub(crate) fn upgrade(file: &mut Value) -> Result<Lacks, String> {
     if is_first && is_embedded(run) {
         settings.push("store");
     }
-    Ok(Lacks { settings, throttled: is_first, rounded_warmup: is_first })
+    Ok(MissingFields { settings, throttled: is_first, rounded_warmup: is_first })
 }
 
 /// Adds placeholders for the settings that not every release records, and returns the names of those that were missing.

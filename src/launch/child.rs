@@ -10,7 +10,7 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWriteExt, BufReader};
 use tokio::process::{Child as Process, ChildStdin, Command};
 use tokio::sync::mpsc;
 
-use super::Said;
+use super::WorkerEvent;
 use crate::model::events::Event;
 use crate::output::console::log;
 
@@ -60,11 +60,11 @@ impl Child {
     }
 
     /// Returns the next event, or the exit status after the last event. Cancel safe.
-    pub(crate) async fn next(&mut self) -> std::io::Result<Said> {
+    pub(crate) async fn next(&mut self) -> std::io::Result<WorkerEvent> {
         if let Some(event) = self.events.recv().await {
-            return event.map(Said::Event);
+            return event.map(WorkerEvent::Event);
         }
-        self.process.wait().await.map(Said::Ended)
+        self.process.wait().await.map(WorkerEvent::Ended)
     }
 
     /// Writes `text` to the child's standard input. Ignores errors: [`next`](Self::next) reports the end of the child.

@@ -9,7 +9,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::{Launcher, Said, Worker};
+use super::{Launcher, Worker, WorkerEvent};
 use crate::exit::Failure;
 use crate::model::events::Event;
 use crate::model::role::{Kind, Role};
@@ -109,8 +109,8 @@ struct Task {
 
 #[async_trait]
 impl Worker for Task {
-    async fn next(&mut self) -> io::Result<Said> {
-        Ok(self.heard.recv().await.map_or(Said::Ended(ExitStatus::from_raw(0)), Said::Event))
+    async fn next(&mut self) -> io::Result<WorkerEvent> {
+        Ok(self.heard.recv().await.map_or(WorkerEvent::Ended(ExitStatus::from_raw(0)), WorkerEvent::Event))
     }
 
     async fn start_at(&mut self, start_us: i64) {

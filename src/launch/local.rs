@@ -6,7 +6,7 @@ use std::process::Stdio;
 use async_trait::async_trait;
 
 use super::child::Child;
-use super::{Launcher, Said, Worker};
+use super::{Launcher, Worker, WorkerEvent};
 use crate::model::role::Role;
 use crate::output::console::say;
 use crate::system::machine::LoadMeter;
@@ -54,7 +54,7 @@ impl Launcher for Local {
 
 #[async_trait]
 impl Worker for Child {
-    async fn next(&mut self) -> io::Result<Said> {
+    async fn next(&mut self) -> io::Result<WorkerEvent> {
         Child::next(self).await
     }
 

@@ -59,7 +59,7 @@ pub(crate) trait Launcher: Send + Sync {
 #[async_trait]
 pub(crate) trait Worker: Send {
     /// Returns the next event, or the end after the last one. Cancel safe.
-    async fn next(&mut self) -> io::Result<Said>;
+    async fn next(&mut self) -> io::Result<WorkerEvent>;
 
     /// Tells a producer that is ready when its schedule starts, in Unix microseconds.
     async fn start_at(&mut self, start_us: i64);
@@ -75,7 +75,7 @@ pub(crate) trait Worker: Send {
 }
 
 /// An event of a role, or its end.
-pub(crate) enum Said {
+pub(crate) enum WorkerEvent {
     /// An event.
     Event(Event),
     /// The role has ended. No more events follow.

@@ -11,7 +11,7 @@ use s3mq_queue::SubscriptionName;
 
 /// What a consumer reads. Those with the same seat share the messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Seat {
+pub(crate) struct Assignment {
     /// Counted from 1.
     pub(crate) table: u16,
     /// Counted from 0, in the order of the subscriptions.
@@ -19,12 +19,12 @@ pub(crate) struct Seat {
 }
 
 /// The number of messages that every group has received, given the seat and the message count of each consumer.
-pub(crate) fn had_by_all(consumers: impl Iterator<Item = (Seat, u64)>) -> u64 {
+pub(crate) fn had_by_all(consumers: impl Iterator<Item = (Assignment, u64)>) -> u64 {
     let (mut had, mut fewest) = (BTreeMap::<_, u64>::new(), BTreeMap::new());
-    for (seat, messages) in consumers {
-        *had.entry(seat).or_default() += messages;
+    for (assignment, messages) in consumers {
+        *had.entry(assignment).or_default() += messages;
     }
-    for (Seat { table, .. }, messages) in had {
+    for (Assignment { table, .. }, messages) in had {
         fewest.entry(table).and_modify(|least: &mut u64| *least = messages.min(*least)).or_insert(messages);
     }
     fewest.values().sum()

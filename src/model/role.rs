@@ -42,7 +42,8 @@ impl Kind {
         };
         let name = self.name(number, of.into());
         let is_among_groups = self == Self::Consumer && run.consumer_groups() > 1;
-        match is_among_groups.then(|| run.subscription.names().nth(run.seat_of(number).group)).flatten() {
+        match is_among_groups.then(|| run.subscription.names().nth(run.assignment_of(number).group)).flatten()
+        {
             Some(own) => format!("{name} ({own})"),
             None => name,
         }
@@ -111,7 +112,7 @@ impl Role {
         let run = &self.info.run;
         run.subscription
             .each()
-            .nth(run.seat_of(self.number).group)
+            .nth(run.assignment_of(self.number).group)
             .unwrap_or_else(|| run.subscription.clone())
     }
 

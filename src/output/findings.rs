@@ -3,16 +3,18 @@
 use super::cost_table::{cost_table, footprint_table};
 use super::process_table::process_table;
 use super::table::{Row, UNKNOWN, aligned, kafka_settings, latency_ms, log_age_table, runs_table, table};
-use crate::analysis::{CatchUp, Comparison, Kind, Question, Study, Sweep, Traffic, failed, interval_name};
+use crate::analysis::{
+    CatchUp, Comparison, Kind, ResultSet, RunContext, Sweep, Traffic, failed, interval_name,
+};
 use crate::model::result::{RunInfo, StepReport};
 
 /// All tables and notes of each sweep.
-pub(crate) fn details(study: &Study) -> String {
+pub(crate) fn details(study: &ResultSet) -> String {
     let runs = Vec::from_iter(study.sweeps.iter().map(|sweep| Vec::from_iter(sweep.steps().cloned())));
     let mut parts = Vec::from_iter(matches!(study.kind, Kind::Runs).then(|| runs_table(&runs)));
     for (sweep, steps) in study.sweeps.iter().zip(&runs) {
         parts.push(sweep.name_of(&study.sweeps, &of_sweep(&sweep.rates[0].run, steps)));
-        parts.push(failed(&sweep.question.objective, steps).join("\n"));
+        parts.push(failed(&sweep.context.objective, steps).join("\n"));
     }
     paragraphs(&parts)
 }
@@ -47,9 +49,9 @@ fn injected<'a>(info: &RunInfo, mut steps: impl Iterator<Item = &'a StepReport>)
 }
 
 /// Whether a rate meets its objective; empty if it has none.
-fn objective_cell(question: &Question, step: &StepReport) -> String {
-    let has_one = question.objective.iter().any(|one| one.applies_to(Some(step.rate)));
-    if has_one { <&str>::from(question.decision(step)).to_owned() } else { String::new() }
+fn objective_cell(context: &RunContext, step: &StepReport) -> String {
+    let has_one = context.objective.iter().any(|one| one.applies_to(Some(step.rate)));
+    if has_one { <&str>::from(context.decision(step)).to_owned() } else { String::new() }
 }
 
 pub(super) fn comparison_rows(comparison: &Comparison) -> Vec<Row> {
@@ -76,7 +78,7 @@ pub(crate) fn of_comparison(comparison: &Comparison) -> String {
 
 /// The main figures of each rate of each sweep.
 pub(super) fn rate_rows(sweeps: &[Sweep]) -> Vec<Row> {
-    let has_objective = sweeps.iter().any(|sweep| !sweep.question.objective.is_empty());
+    let has_objective = sweeps.iter().any(|sweep| !sweep.context.objective.is_empty());
     let has_fleet = sweeps.iter().flat_map(Sweep::steps).any(|step| step.fleet.is_some());
     let has_pause = sweeps.iter().flat_map(Sweep::steps).any(|step| step.consumer.pause.is_some());
     let row = |sweep: &Sweep, step: &StepReport| {
@@ -96,30 +98,30 @@ pub(super) fn rate_rows(sweeps: &[Sweep]) -> Vec<Row> {
         row.extend(has_pause.then(|| ("catching up", catch_up.unwrap_or_default())));
         let requests = step.has_store().then(|| format!("{:.1}", Traffic::of(step).load().requests()));
         let estimate =
-            || Some(format!("{:.2} + machines", sweep.question.kafka_estimate(step)?.usd_per_month()));
+            || Some(format!("{:.2} + machines", sweep.context.kafka_estimate(step)?.usd_per_month()));
         let usd = step.usd_per_month().map(|usd| format!("{usd:.2}")).or_else(estimate);
         row.extend([
             ("$ a month", usd.unwrap_or_else(|| UNKNOWN.to_owned())),
             ("requests/s", requests.unwrap_or_default()),
         ]);
-        row.extend(has_objective.then(|| ("objective", objective_cell(&sweep.question, step))));
+        row.extend(has_objective.then(|| ("objective", objective_cell(&sweep.context, step))));
         row
     };
     sweeps.iter().flat_map(|sweep| sweep.steps().map(|step| row(sweep, step))).collect()
 }
 
 /// The settings that the figures depend on most: one line for each sweep, or for each set of runs that are alike.
-pub(super) fn made_with(study: &Study) -> Vec<String> {
+pub(super) fn made_with(study: &ResultSet) -> Vec<String> {
     let mut sweeps = Vec::from_iter(&study.sweeps);
     let is_side_by_side = matches!(study.kind, Kind::SideBySide | Kind::Transports);
     sweeps.dedup_by(|a, b| a.set == b.set && !is_side_by_side);
     let line = |sweep: &&Sweep| {
         let run = &sweep.rates[0].run;
         let name = if is_side_by_side { &sweep.name } else { &sweep.set };
-        let commits = match (&study.kind, &sweep.question.kafka) {
+        let commits = match (&study.kind, &sweep.context.kafka) {
             (_, Some(kafka)) => format!(", {}", kafka_settings(kafka)),
             (Kind::Tuning, _) => String::new(),
-            _ => format!(", commit interval: {}", interval_name(sweep.question.commit_interval())),
+            _ => format!(", commit interval: {}", interval_name(sweep.context.commit_interval())),
         };
         let subscriptions = match Vec::from_iter(run.run.subscription.names().map(ToString::to_string)) {
             names if names.len() > 1 => format!(" in each of {}", names.join(" and ")),

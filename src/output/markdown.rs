@@ -2,10 +2,10 @@
 
 use super::findings::{comparison_rows, details, made_with, rate_rows};
 use super::table::Row;
-use crate::analysis::{Answer, Comparison, Kind, Production, Sentences, Study, Table};
+use crate::analysis::{Answer, Comparison, Kind, Production, ResultSet, Sentences, Table};
 
 /// The short answer, and then all that it leaves out.
-pub(crate) fn of_study(study: &Study, answer: &Answer) -> String {
+pub(crate) fn of_study(study: &ResultSet, answer: &Answer) -> String {
     let rows = match &study.kind {
         Kind::Comparison(comparison) => comparison_rows(comparison),
         _ => rate_rows(&study.sweeps),

@@ -3,7 +3,7 @@
 
 use serde_json::{Map, Value};
 
-use crate::analysis::{CatchUp, Decision, Question, decision};
+use crate::analysis::{CatchUp, Decision, RunContext, decision};
 use crate::model::config::{CommitInterval, value_name};
 use crate::model::events::Purpose;
 
@@ -181,7 +181,7 @@ fn columns(info: &RunInfo, step: &StepReport) -> Vec<(String, Cell)> {
         },
         number(
             "kafka_estimate_usd_per_month",
-            Question::of(info).kafka_estimate(step).map(|cost| cost.usd_per_month()),
+            RunContext::of(info).kafka_estimate(step).map(|cost| cost.usd_per_month()),
             2,
         ),
         number("bill_usd_per_month", step.bill.map(|bill| bill.usd_per_month), 2),
@@ -192,7 +192,7 @@ fn columns(info: &RunInfo, step: &StepReport) -> Vec<(String, Cell)> {
 
 /// `None` if no condition applies to the rate.
 fn objective(info: &RunInfo, step: &StepReport) -> Option<&'static str> {
-    let objective = Question::of(info).objective;
+    let objective = RunContext::of(info).objective;
     objective.iter().any(|one| one.applies_to(Some(step.rate))).then(|| match decision(&objective, step) {
         Decision::Met => "met",
         Decision::Missed => "missed",

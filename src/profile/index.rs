@@ -10,7 +10,7 @@ use std::ops::Range;
 
 use super::rates::length;
 use super::sample::Sample;
-use super::{Mark, Source};
+use super::{OffsetTime, Source};
 use crate::exit::Failure;
 
 /// How many places are read for the records behind a stray one, or for all partitions that the broker can't search.
@@ -37,24 +37,27 @@ struct Hidden {
     /// Whether the first is stamped ahead. Otherwise the broker finds nothing.
     is_behind_stray: bool,
     /// Some of them, in order.
-    marks: Vec<Mark>,
+    marks: Vec<OffsetTime>,
     /// The record that follows them.
-    next: Option<Mark>,
+    next: Option<OffsetTime>,
 }
 
 impl Hidden {
-    fn explains(&self, partition: usize, answer: Option<Mark>) -> bool {
-        let is_stray = |mark: Mark| self.is_behind_stray && self.offsets.contains(&mark.offset);
+    fn explains(&self, partition: usize, answer: Option<OffsetTime>) -> bool {
+        let is_stray = |mark: OffsetTime| self.is_behind_stray && self.offsets.contains(&mark.offset);
         partition == self.partition && answer.map_or(!self.is_behind_stray, is_stray)
     }
 
     /// Between two marks, the offsets are spread evenly.
-    fn first_since(&self, time_ms: i64) -> Option<Mark> {
+    fn first_since(&self, time_ms: i64) -> Option<OffsetTime> {
         let at = self.marks.partition_point(|mark| mark.time_ms < time_ms);
         let Some(to) = self.marks.get(at) else { return self.next };
         let Some(from) = self.marks[..at].last() else { return Some(*to) };
         let share = (time_ms - from.time_ms) as f64 / (to.time_ms - from.time_ms) as f64;
-        Some(Mark { offset: from.offset + (share * (to.offset - from.offset) as f64).ceil() as i64, time_ms })
+        Some(OffsetTime {
+            offset: from.offset + (share * (to.offset - from.offset) as f64).ceil() as i64,
+            time_ms,
+        })
     }
 }
 
@@ -92,7 +95,7 @@ impl<'a> Index<'a> {
             let scale = length(to) as f64 / length(from) as f64;
             let scaled = |offset: i64| to.start + ((offset - from.start) as f64 * scale).round() as i64;
             let marks =
-                known.marks.iter().map(|mark| Mark { offset: scaled(mark.offset), ..*mark }).collect();
+                known.marks.iter().map(|mark| OffsetTime { offset: scaled(mark.offset), ..*mark }).collect();
             let offsets = scaled(known.offsets.start)..to.end;
             Hidden { partition, offsets, is_behind_stray: false, marks, next: None }
         }));
@@ -105,9 +108,9 @@ impl<'a> Index<'a> {
         &self,
         time_ms: i64,
         partitions: &[usize],
-    ) -> Result<Vec<Option<Mark>>, Failure> {
+    ) -> Result<Vec<Option<OffsetTime>>, Failure> {
         let answers = self.source.first_since(&[time_ms], partitions)?.concat().into_iter().zip(partitions);
-        let corrected = |(answer, at): (Option<Mark>, &usize)| {
+        let corrected = |(answer, at): (Option<OffsetTime>, &usize)| {
             self.hidden.iter().fold(answer, |answer, hidden| match hidden.explains(*at, answer) {
                 true => hidden.first_since(time_ms),
                 false => answer,
@@ -117,12 +120,12 @@ impl<'a> Index<'a> {
     }
 
     /// Whether this answer of the broker hides records.
-    pub(super) fn misleads(&self, partition: usize, answer: Option<Mark>) -> bool {
+    pub(super) fn misleads(&self, partition: usize, answer: Option<OffsetTime>) -> bool {
         self.hidden.iter().any(|hidden| hidden.explains(partition, answer))
     }
 
     /// What is known of the hidden records of a partition.
-    pub(super) fn hidden_marks(&self, partition: usize) -> impl Iterator<Item = &Mark> {
+    pub(super) fn hidden_marks(&self, partition: usize) -> impl Iterator<Item = &OffsetTime> {
         self.hidden
             .iter()
             .filter(move |hidden| hidden.partition == partition)
@@ -150,7 +153,7 @@ impl<'a> Index<'a> {
         for (partition, probe) in sample.medians.iter().copied() {
             let first = self.first_since(probe.time_ms, &[partition])?.pop().flatten();
             let is_ahead =
-                |first: &Mark| first.offset < probe.offset && first.time_ms - probe.time_ms > ahead_ms;
+                |first: &OffsetTime| first.offset < probe.offset && first.time_ms - probe.time_ms > ahead_ms;
             if let Some(first) =
                 first.filter(is_ahead).filter(|first| !self.misleads(partition, Some(*first)))
             {
@@ -189,10 +192,10 @@ impl<'a> Index<'a> {
     }
 
     /// The times of so many places within these offsets, and of their end.
-    fn marks(&self, partition: usize, offsets: Range<i64>, places: i64) -> Vec<Mark> {
+    fn marks(&self, partition: usize, offsets: Range<i64>, places: i64) -> Vec<OffsetTime> {
         let mut marks = Sample::marks(self.source, partition, offsets.clone(), places);
         let end = Sample::marks(self.source, partition, offsets.start.max(offsets.end - 9)..offsets.end, 1);
-        marks.extend(end.first().map(|last| Mark { offset: offsets.end, ..*last }));
+        marks.extend(end.first().map(|last| OffsetTime { offset: offsets.end, ..*last }));
         // A whole place may be stamped wrongly: it has to fit between its neighbours.
         let fits = |at: &usize| {
             let around = Vec::from_iter(marks[at.saturating_sub(1)..].iter().take(2 + (*at).min(1)));

@@ -22,13 +22,17 @@ use sample::Sample;
 pub(crate) trait Source: Send {
     fn now_ms(&self) -> i64;
 
-    fn shape(&self) -> &Shape;
+    fn shape(&self) -> &TopicMetadata;
 
     /// The offsets that each partition has.
     fn offsets(&self) -> Result<Vec<Range<i64>>, Failure>;
 
     /// For each of the times and each of the partitions, the first record that is stamped with that time or a later one.
-    fn first_since(&self, times_ms: &[i64], partitions: &[usize]) -> Result<Vec<Vec<Option<Mark>>>, Failure>;
+    fn first_since(
+        &self,
+        times_ms: &[i64],
+        partitions: &[usize],
+    ) -> Result<Vec<Vec<Option<OffsetTime>>>, Failure>;
 
     /// The first records at these offsets. It stops at `max_records`, and after the record that reaches `max_bytes`.
     ///
@@ -40,20 +44,20 @@ pub(crate) trait Source: Send {
         offsets: Range<i64>,
         max_records: usize,
         max_bytes: usize,
-    ) -> Result<Stretch, String>;
+    ) -> Result<RecordRange, String>;
 
     fn groups(&self) -> Groups;
 }
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Shape {
+pub(crate) struct TopicMetadata {
     pub(crate) partitions: usize,
     pub(crate) replicas: usize,
     /// The topic's configuration; empty if the user may not read it.
     pub(crate) configuration: BTreeMap<String, String>,
 }
 
-impl Shape {
+impl TopicMetadata {
     /// `None` if the configuration is unknown.
     fn has_policy(&self, policy: &str) -> Option<bool> {
         self.configuration.get("cleanup.policy").map(|policies| policies.contains(policy))
@@ -68,7 +72,7 @@ impl Shape {
 
 /// Where a record is, and its timestamp.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Mark {
+pub(crate) struct OffsetTime {
     pub(crate) offset: i64,
     /// Negative if it has none.
     pub(crate) time_ms: i64,
@@ -76,7 +80,7 @@ pub(crate) struct Mark {
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Record {
-    pub(crate) mark: Mark,
+    pub(crate) mark: OffsetTime,
     pub(crate) key: Option<Vec<u8>>,
     /// `None` in a tombstone.
     pub(crate) value: Option<Vec<u8>>,
@@ -96,7 +100,7 @@ impl Record {
 
 /// Consecutive records of a partition.
 #[derive(Debug, Default)]
-pub(crate) struct Stretch {
+pub(crate) struct RecordRange {
     pub(crate) records: Vec<Record>,
     /// How many offsets were passed. Those of transaction markers and of compacted records have no record.
     pub(crate) offsets: i64,
@@ -139,7 +143,7 @@ const IDLE_MS: i64 = 2 * DAY_MS;
 
 /// What was found out about a topic.
 pub(crate) struct Profile {
-    shape: Shape,
+    shape: TopicMetadata,
     is_compacted: bool,
     is_empty: bool,
     window: Window,

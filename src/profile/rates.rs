@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use super::Mark;
+use super::OffsetTime;
 use super::index::Index;
 use super::sample::Sample;
 use crate::exit::Failure;
@@ -56,7 +56,7 @@ impl Window {
         let all = Vec::from_iter(0..held.len());
         let since = |time_ms| -> Result<_, Failure> {
             let firsts = index.first_since(time_ms, &all)?.into_iter().zip(held);
-            let with_offsets = |(first, held): (Option<Mark>, &Range<i64>)| {
+            let with_offsets = |(first, held): (Option<OffsetTime>, &Range<i64>)| {
                 let first = first.filter(|first| first.offset < held.end);
                 (first.map(|first| first.time_ms), first.map_or(held.end, |first| first.offset)..held.end)
             };
@@ -118,7 +118,7 @@ impl Window {
     /// The offset that each partition had reached at a time, or its oldest if that is later.
     pub(super) fn offsets_at(&self, index: &Index<'_>, time_ms: i64) -> Result<Vec<i64>, Failure> {
         let firsts = index.first_since(time_ms, &Vec::from_iter(0..self.offsets.len()))?;
-        let reached = |(first, offsets): (Option<Mark>, &Range<i64>)| {
+        let reached = |(first, offsets): (Option<OffsetTime>, &Range<i64>)| {
             first.map_or(offsets.end, |first| first.offset.min(offsets.end))
         };
         Ok(firsts.into_iter().zip(&self.offsets).map(reached).collect())

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 
 use super::rates::length;
-use super::{Mark, Record, Source};
+use super::{OffsetTime, Record, Source};
 use crate::input::MAX_MESSAGE_BYTES;
 use s3mq_queue::{Batch, DataCompression, DataEncoding, DataFormat};
 
@@ -21,7 +21,7 @@ const COMPRESSED_BYTES: usize = 8 << 20;
 pub(super) struct Sample {
     pub(super) records: Vec<Record>,
     /// The partition of each stretch, and its record with the median timestamp.
-    pub(super) medians: Vec<(usize, Mark)>,
+    pub(super) medians: Vec<(usize, OffsetTime)>,
     /// How many offsets they were found in.
     offsets: i64,
     /// How many offsets they stand for.
@@ -60,7 +60,7 @@ impl Sample {
         partition: usize,
         offsets: Range<i64>,
         stretches: i64,
-    ) -> Vec<Mark> {
+    ) -> Vec<OffsetTime> {
         let stretches = stretches.min(length(&offsets) / RECORDS_OF_A_MEDIAN as i64).max(1);
         let mut only = vec![Range::default(); partition];
         only.push(offsets);

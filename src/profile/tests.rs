@@ -16,11 +16,11 @@ const AVERAGE: f64 = (0.05 * 23.0 + PEAK) / 24.0;
 #[derive(Clone, Default)]
 struct Partition {
     held: Range<i64>,
-    records: Vec<Mark>,
+    records: Vec<OffsetTime>,
 }
 
 struct Topic {
-    shape: Shape,
+    shape: TopicMetadata,
     partitions: Vec<Partition>,
     /// The record at an offset, but for its time.
     record: fn(i64) -> Record,
@@ -46,11 +46,11 @@ impl Topic {
         let mut logs = vec![Partition::default(); partitions];
         for (number, time_ms) in times_ms.into_iter().enumerate() {
             let log = &mut logs[number % partitions];
-            log.records.push(Mark { offset: log.held.end, time_ms });
+            log.records.push(OffsetTime { offset: log.held.end, time_ms });
             log.held.end += 1;
         }
         Self {
-            shape: Shape { partitions, replicas: 3, configuration },
+            shape: TopicMetadata { partitions, replicas: 3, configuration },
             partitions: logs,
             record: |_| Record { value: Some(vec![b'x'; 300]), ..Record::default() },
             has_markers: false,
@@ -80,7 +80,7 @@ impl Source for Topic {
         NOW_MS + self.elapsed_ms.get()
     }
 
-    fn shape(&self) -> &Shape {
+    fn shape(&self) -> &TopicMetadata {
         &self.shape
     }
 
@@ -88,7 +88,11 @@ impl Source for Topic {
         Ok(self.partitions.iter().map(|log| log.held.clone()).collect())
     }
 
-    fn first_since(&self, times_ms: &[i64], partitions: &[usize]) -> Result<Vec<Vec<Option<Mark>>>, Failure> {
+    fn first_since(
+        &self,
+        times_ms: &[i64],
+        partitions: &[usize],
+    ) -> Result<Vec<Vec<Option<OffsetTime>>>, Failure> {
         self.lookups.set(self.lookups.get() + times_ms.len() * partitions.len());
         let first = |at: usize, ms: i64| {
             self.partitions[at]
@@ -107,14 +111,18 @@ impl Source for Topic {
         offsets: Range<i64>,
         max_records: usize,
         max_bytes: usize,
-    ) -> Result<Stretch, String> {
+    ) -> Result<RecordRange, String> {
         self.elapsed_ms.set(self.elapsed_ms.get() + self.read_ms);
         if !self.may_be_read {
             return Err("this user may not read the topic".to_owned());
         }
         let Self { has_markers, compression, .. } = *self;
-        let mut stretch =
-            Stretch { offsets: offsets.end - offsets.start, has_markers, compression, records: Vec::new() };
+        let mut stretch = RecordRange {
+            offsets: offsets.end - offsets.start,
+            has_markers,
+            compression,
+            records: Vec::new(),
+        };
         let mut bytes = 0;
         let marks = &self.partitions[at].records;
         let marks = &marks[marks.partition_point(|mark| mark.offset < offsets.start)..];

@@ -23,13 +23,17 @@ enum Target {
 use Target::{Bench, Consumer, Producer};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Deed {
+enum Action {
     Send(Signal),
     StopForAWhile,
 }
 
-const DEEDS: [Deed; 4] =
-    [Deed::Send(Signal::KILL), Deed::Send(Signal::TERM), Deed::Send(Signal::INT), Deed::StopForAWhile];
+const ACTIONS: [Action; 4] = [
+    Action::Send(Signal::KILL),
+    Action::Send(Signal::TERM),
+    Action::Send(Signal::INT),
+    Action::StopForAWhile,
+];
 
 /// A phase: the options that make it last, and how to tell that a bench is in it, given which process is meant.
 struct Phase {
@@ -47,13 +51,13 @@ impl Phase {
         // Fifty benches that start together would starve the tests beside them.
         static ONE_PHASE: Mutex<()> = Mutex::new(());
         let _turn = ONE_PHASE.lock().unwrap_or_else(PoisonError::into_inner);
-        let cases = self.targets.iter().flat_map(|&target| DEEDS.map(|deed| (target, deed)));
-        at_once(cases, |(target, deed)| self.survives(target, deed));
+        let cases = self.targets.iter().flat_map(|&target| ACTIONS.map(|action| (target, action)));
+        at_once(cases, |(target, action)| self.survives(target, action));
     }
 
-    fn survives(&self, target: Target, deed: Deed) {
+    fn survives(&self, target: Target, action: Action) {
         // A bench that is to be ended must not end by itself before.
-        let seconds = if deed == Deed::StopForAWhile { 3 } else { 50 };
+        let seconds = if action == Action::StopForAWhile { 3 } else { 50 };
         let bench = s3mq(&format!(
             "bench --range-start 100 --range-end 100 --range-step 1 --data-dir data \
              --autocommit-duration-ms 100 --quiet {}",
@@ -61,7 +65,7 @@ impl Phase {
         ));
         let bench = if self.delayed.is_empty() { bench } else { bench.delaying(self.delayed) };
         let mut bench = bench.spawn();
-        let name = format!("{target:?}, {deed:?}");
+        let name = format!("{target:?}, {action:?}");
         wait_for(&name, || (self.reached)(&bench, target).then_some(()));
         let roles = children(bench.pid());
         let process = match target {
@@ -73,22 +77,22 @@ impl Phase {
             Some(process) => process.signal(signal),
             None => bench.signal(signal),
         };
-        match deed {
-            Deed::Send(signal) => send(&bench, signal),
-            Deed::StopForAWhile => {
+        match action {
+            Action::Send(signal) => send(&bench, signal),
+            Action::StopForAWhile => {
                 send(&bench, Signal::STOP);
                 std::thread::sleep(PAUSE);
                 send(&bench, Signal::CONT);
             }
         }
-        assert!(!bench.has_ended() || deed != Deed::StopForAWhile, "{name}: ended by a pause");
+        assert!(!bench.has_ended() || action != Action::StopForAWhile, "{name}: ended by a pause");
         let finished = bench.finish_within(IN_TIME);
         wait_at_most(IN_TIME, "the end of the roles", || roles.iter().all(Process::is_gone).then_some(()));
 
         let whole = |name: &String| name.contains("100.") && !name.ends_with(".partial");
         let results: Vec<_> =
             finished.files().into_iter().filter(|name| name.starts_with("benchmark-results/")).collect();
-        if deed == Deed::StopForAWhile {
+        if action == Action::StopForAWhile {
             finished.exits(0).check(results.iter().filter(|name| whole(name)).count() == 4, &name);
             let result = finished.read("benchmark-results/100.json");
             finished.check(result.contains("\"received\": 300,"), format_args!("{name}: not all came"));
@@ -99,8 +103,8 @@ impl Phase {
             !results.iter().any(|name| name.ends_with("summary.csv")),
             format_args!("{name}: a summary"),
         );
-        match (target, deed) {
-            (Bench, Deed::Send(Signal::KILL)) => {}
+        match (target, action) {
+            (Bench, Action::Send(Signal::KILL)) => {}
             (Bench, _) => {
                 finished.exits(130).complains(&["interrupted"]);
             }

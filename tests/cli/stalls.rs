@@ -42,13 +42,13 @@ fn says_the_stall(of: &Finished, summary: &Value, seconds: f64) {
 }
 
 /// A server on one port that can be killed and started again with the objects it had.
-struct Phoenix {
+struct RestartableServer {
     directory: TempDir,
     address: SocketAddr,
     store: Option<Store>,
 }
 
-impl Phoenix {
+impl RestartableServer {
     /// Its port is free while it is dead, so each needs an address of its own, which ends with `host`.
     fn start(host: u8) -> Self {
         let address = TcpListener::bind(format!("127.0.0.{host}:0")).unwrap().local_addr().unwrap();
@@ -71,9 +71,9 @@ impl Phoenix {
     }
 
     /// Kills it for a few seconds, in which whoever comes is treated like this.
-    fn dies_for(&mut self, for_seconds: u64, meanwhile: Meanwhile) {
+    fn dies_for(&mut self, for_seconds: u64, meanwhile: WhileDown) {
         self.store = None;
-        let stand_in = StandIn::start(self.address, meanwhile);
+        let stand_in = Placeholder::start(self.address, meanwhile);
         std::thread::sleep(Duration::from_secs(for_seconds));
         drop(stand_in);
         self.rise();
@@ -82,21 +82,21 @@ impl Phoenix {
 
 /// What becomes of connections while the server is dead.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Meanwhile {
+enum WhileDown {
     Refused,
     Reset,
     Answered503,
 }
 
 /// Stands in for a dead server.
-struct StandIn {
+struct Placeholder {
     done: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
 }
 
-impl StandIn {
-    fn start(address: SocketAddr, meanwhile: Meanwhile) -> Option<Self> {
-        if meanwhile == Meanwhile::Refused {
+impl Placeholder {
+    fn start(address: SocketAddr, meanwhile: WhileDown) -> Option<Self> {
+        if meanwhile == WhileDown::Refused {
             return None;
         }
         let listener = wait_for("the port", || TcpListener::bind(address).ok());
@@ -110,7 +110,7 @@ impl StandIn {
                     continue;
                 };
                 // Closed with the request unread, it is reset.
-                if meanwhile == Meanwhile::Answered503 {
+                if meanwhile == WhileDown::Answered503 {
                     let _ = connection.set_nonblocking(false);
                     let _ = connection.set_read_timeout(Some(Duration::from_millis(200)));
                     let _ = connection.read(&mut [0; 65_536]);
@@ -123,7 +123,7 @@ impl StandIn {
     }
 }
 
-impl Drop for StandIn {
+impl Drop for Placeholder {
     fn drop(&mut self) {
         self.done.store(true, Relaxed);
         self.thread.take().unwrap().join().unwrap();
@@ -132,8 +132,8 @@ impl Drop for StandIn {
 
 #[test]
 fn a_store_that_fails_every_request_for_a_while_is_survived() {
-    at_once([Meanwhile::Refused, Meanwhile::Reset, Meanwhile::Answered503], |meanwhile| {
-        let mut store = Phoenix::start(10 + meanwhile as u8);
+    at_once([WhileDown::Refused, WhileDown::Reset, WhileDown::Answered503], |meanwhile| {
+        let mut store = RestartableServer::start(10 + meanwhile as u8);
         let both = format!("--lake-path queue --autocommit-duration-ms 100 {IMPATIENT}");
         let mut consumer = store.s3mq(&format!("consumer --drain-timeout-seconds 3 {both}")).spawn();
         consumer.wait_for_event("ready", |_| true);

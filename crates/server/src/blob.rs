@@ -9,20 +9,20 @@ use s3s::Body;
 use s3s::dto::StreamingBlob;
 use serde::{Deserialize, Serialize};
 
-use super::budget::{ENTRY_BYTES, Held, Piece};
+use super::budget::{Chunk, ENTRY_BYTES, Reservation};
 use super::files::ObjectFile;
 
 /// An object in the index. It never changes: a write replaces it with a new one.
 pub(super) struct Object {
-    pub(super) about: About,
+    pub(super) info: ObjectInfo,
     pub(super) blob: Blob,
     /// The reservation for its index entry; `None` for an object that existed when the server started.
-    pub(super) _held: Option<Held>,
+    pub(super) _held: Option<Reservation>,
 }
 
 /// Everything about an object except its key and its bytes.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct About {
+pub(super) struct ObjectInfo {
     /// Opaque and unique for each write. An MD5 would take more processor time than all the rest of a large PUT.
     pub(super) etag: String,
     pub(super) size: u64,
@@ -63,7 +63,7 @@ impl Attributes {
 
 /// The bytes of one object.
 pub(super) enum Blob {
-    Memory(Piece),
+    Memory(Chunk),
     File(ObjectFile),
 }
 

@@ -1,6 +1,6 @@
 //! The memory that a server holds for its clients, and its limit. It counts bodies being received, parts of unfinished
 //! uploads, objects in memory, and for each object or upload its key, its headers and a flat [`ENTRY_BYTES`]. Each of these
-//! is kept together with its reservation, a [`Held`].
+//! is kept together with its reservation, a [`Reservation`].
 
 use std::io;
 use std::sync::Arc;
@@ -23,8 +23,8 @@ impl Budget {
     }
 
     /// Reserves bytes. Fails with [`io::ErrorKind::StorageFull`], as a full disk does, if there are not enough left.
-    pub(super) fn take(self: &Arc<Self>, bytes: u64) -> io::Result<Held> {
-        let mut held = Held { budget: self.clone(), bytes: 0 };
+    pub(super) fn take(self: &Arc<Self>, bytes: u64) -> io::Result<Reservation> {
+        let mut held = Reservation { budget: self.clone(), bytes: 0 };
         held.grow(bytes)?;
         Ok(held)
     }
@@ -32,12 +32,12 @@ impl Budget {
 
 /// Reserved bytes, released when this is dropped.
 #[derive(Debug)]
-pub(super) struct Held {
+pub(super) struct Reservation {
     budget: Arc<Budget>,
     bytes: u64,
 }
 
-impl Held {
+impl Reservation {
     /// Reserves more bytes, as [`Budget::take`] does. On an error the reservation stays as it was.
     pub(super) fn grow(&mut self, bytes: u64) -> io::Result<()> {
         let max_bytes = self.budget.max_bytes;
@@ -55,7 +55,7 @@ impl Held {
     }
 }
 
-impl Drop for Held {
+impl Drop for Reservation {
     fn drop(&mut self) {
         self.budget.held.fetch_sub(self.bytes, Relaxed);
     }
@@ -63,12 +63,12 @@ impl Drop for Held {
 
 /// Bytes with their reservation.
 #[derive(Clone, Debug)]
-pub(super) struct Piece {
+pub(super) struct Chunk {
     pub(super) bytes: Bytes,
-    pub(super) _held: Arc<Held>,
+    pub(super) _held: Arc<Reservation>,
 }
 
-impl Piece {
+impl Chunk {
     /// The concatenated `pieces`. A single piece isn't copied.
     pub(super) fn join(mut pieces: Vec<Self>, budget: &Arc<Budget>) -> io::Result<Self> {
         if pieces.len() == 1 {

@@ -23,7 +23,7 @@ use tokio::time::Instant;
 
 use super::faults::{Link, Plan};
 use super::idle_timeout;
-use super::model::Pacer;
+use super::model::LatencyModel;
 use super::objects::refuse;
 use super::proxy::Forwarder;
 use super::refusal::Refusal;
@@ -57,7 +57,7 @@ pub(super) enum Worker {
 
 pub(super) struct Work {
     pub(super) worker: Worker,
-    pub(super) model: Option<Arc<Pacer>>,
+    pub(super) model: Option<Arc<LatencyModel>>,
     pub(super) faults: Option<Arc<Plan>>,
     /// How long a client may send nothing, or take nothing of an answer.
     pub(super) idle_timeout: Duration,

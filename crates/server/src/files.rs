@@ -28,10 +28,10 @@ use s3s::Body;
 use s3s::dto::StreamingBlob;
 use serde::{Deserialize, Serialize};
 
-use super::blob::{About, Blob, Object};
-use super::budget::Piece;
+use super::blob::{Blob, Object, ObjectInfo};
+use super::budget::Chunk;
 use super::error::ServerError;
-use super::store::{Found, Objects};
+use super::store::{Objects, Recovered};
 
 /// How much of a file is read at once. Larger objects are streamed in chunks of this size.
 const CHUNK_BYTES: u64 = 1 << 20;
@@ -56,12 +56,12 @@ struct Header<K> {
     s3mq: u32,
     key: K,
     #[serde(flatten)]
-    about: About,
+    info: ObjectInfo,
 }
 
 impl Files {
     /// Opens a directory, which is created if absent, and finds the objects in it.
-    pub(super) fn open(root: PathBuf) -> Result<(Self, Found), ServerError> {
+    pub(super) fn open(root: PathBuf) -> Result<(Self, Recovered), ServerError> {
         let failed = |path: &Path| {
             let path = path.to_owned();
             move |source| ServerError::DataDir(path, source)
@@ -100,10 +100,10 @@ impl Files {
         &self,
         bucket: &str,
         key: &str,
-        about: &About,
-        pieces: Vec<Piece>,
+        info: &ObjectInfo,
+        pieces: Vec<Chunk>,
     ) -> io::Result<StagedFile> {
-        let mut header = serde_json::to_vec(&Header { s3mq: FORMAT, key, about: about.clone() })?;
+        let mut header = serde_json::to_vec(&Header { s3mq: FORMAT, key, info: info.clone() })?;
         header.push(b'\n');
         let path = self.tmp.join(self.staged.fetch_add(1, Ordering::Relaxed).to_string());
         let mut file = File::create_new(&path)?;
@@ -190,8 +190,8 @@ fn read_chunk(file: &File, range: &Range<u64>) -> io::Result<Bytes> {
     Ok(chunk.into())
 }
 
-fn find(buckets: &Path) -> io::Result<Found> {
-    let mut found = Found::default();
+fn find(buckets: &Path) -> io::Result<Recovered> {
+    let mut found = Recovered::default();
     for entry in fs::read_dir(buckets)? {
         let entry = entry?;
         match entry.file_name().to_str() {
@@ -239,9 +239,9 @@ fn read_object(path: &Path) -> io::Result<Option<(u64, String, Object)>> {
     BufReader::new(file.take(MAX_HEADER_BYTES)).read_until(b'\n', &mut line)?;
     let Ok(header) = serde_json::from_slice::<Header<String>>(&line) else { return Ok(None) };
     let offset = line.len() as u64;
-    if header.s3mq != FORMAT || length != offset + header.about.size {
+    if header.s3mq != FORMAT || length != offset + header.info.size {
         return Ok(None);
     }
     let blob = Blob::File(ObjectFile { path: path.to_owned(), offset });
-    Ok(Some((sequence, header.key, Object { about: header.about, blob, _held: None })))
+    Ok(Some((sequence, header.key, Object { info: header.info, blob, _held: None })))
 }

@@ -44,7 +44,7 @@ use budget::Budget;
 use connections::{Work, Worker};
 use faults::Plan;
 use files::Files;
-use model::Pacer;
+use model::LatencyModel;
 use proxy::Forwarder;
 use store::Store;
 
@@ -124,7 +124,7 @@ pub struct Server {
     address: SocketAddr,
     credentials: Credentials,
     faults: Option<Arc<Plan>>,
-    model: Option<Arc<Pacer>>,
+    model: Option<Arc<LatencyModel>>,
     stop: oneshot::Sender<()>,
     accepting: JoinHandle<()>,
 }
@@ -151,7 +151,7 @@ impl Server {
             }
         };
         let faults = config.faults.map(Plan::new).map(Arc::new);
-        let model = config.model.map(Pacer::new).map(Arc::new);
+        let model = config.model.map(LatencyModel::new).map(Arc::new);
         let (stop, stopped) = oneshot::channel();
         let work =
             Work { worker, model: model.clone(), faults: faults.clone(), idle_timeout: limits.idle_timeout };
@@ -182,7 +182,7 @@ impl Server {
 
     /// How often a request has found its key locked; 0 unless the model locks keys.
     pub fn lock_collisions(&self) -> u64 {
-        self.model.as_deref().map_or(0, Pacer::lock_collisions)
+        self.model.as_deref().map_or(0, LatencyModel::lock_collisions)
     }
 
     /// Stops accepting connections, gives requests in flight a second to finish, and ends.

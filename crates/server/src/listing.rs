@@ -148,9 +148,9 @@ pub(super) fn rows(page: Page, url: bool) -> (Vec<Object>, Vec<CommonPrefix>) {
     let prefix = |prefix| CommonPrefix { prefix: Some(shown(prefix, url)) };
     let object = |(key, object): (String, Arc<blob::Object>)| Object {
         key: Some(shown(key, url)),
-        e_tag: Some(etag(&object.about)),
-        size: Some(object.about.size as i64),
-        last_modified: Some(Timestamp::from(object.about.modified)),
+        e_tag: Some(etag(&object.info)),
+        size: Some(object.info.size as i64),
+        last_modified: Some(Timestamp::from(object.info.modified)),
         storage_class: Some(ObjectStorageClass::from_static(ObjectStorageClass::STANDARD)),
         ..Object::default()
     };

@@ -10,7 +10,7 @@ use s3s::dto::*;
 use s3s::{S3Result, s3_error};
 
 use super::blob::Attributes;
-use super::budget::{Held, Piece};
+use super::budget::{Chunk, Reservation};
 
 /// The highest number a part may have, as in S3.
 pub(super) const MAX_PARTS: i32 = 10_000;
@@ -27,13 +27,13 @@ pub(super) struct Upload {
     pub(super) attributes: Attributes,
     pub(super) parts: BTreeMap<i32, Arc<UploadedPart>>,
     /// The reservation for the upload itself, without its parts.
-    pub(super) _held: Held,
+    pub(super) _held: Reservation,
 }
 
 pub(super) struct UploadedPart {
     pub(super) etag: String,
     pub(super) modified: SystemTime,
-    pub(super) piece: Piece,
+    pub(super) piece: Chunk,
 }
 
 impl Uploads {
@@ -83,14 +83,14 @@ impl UploadedPart {
 pub(super) fn chosen(
     uploaded: &BTreeMap<i32, Arc<UploadedPart>>,
     asked: &[CompletedPart],
-) -> S3Result<Vec<Piece>> {
+) -> S3Result<Vec<Chunk>> {
     if asked.is_empty() {
         return Err(s3_error!(MalformedXML, "An object needs at least one part."));
     }
     if !asked.is_sorted_by(|one, next| one.part_number < next.part_number) {
         return Err(s3_error!(InvalidPartOrder));
     }
-    let mut pieces: Vec<Piece> = Vec::with_capacity(asked.len());
+    let mut pieces: Vec<Chunk> = Vec::with_capacity(asked.len());
     for part in asked {
         let found = part.part_number.and_then(|number| uploaded.get(&number));
         let is_same =

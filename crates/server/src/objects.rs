@@ -11,8 +11,8 @@ use http::header::ETAG;
 use s3s::dto::*;
 use s3s::{S3Error, S3Result, s3_error};
 
-use super::blob::{About, Object as Stored};
-use super::budget::{Budget, Piece};
+use super::blob::{Object as Stored, ObjectInfo};
+use super::budget::{Budget, Chunk};
 use super::service::Service;
 use super::store::{failed, matches, precondition_failed};
 
@@ -30,8 +30,8 @@ impl Service {
     ) -> S3Result<(Arc<Stored>, Span<u64>, StreamingBlob)> {
         let mut object = self.store.object(bucket, key)?;
         loop {
-            conditions.check(&object.about)?;
-            let span = span(range, object.about.size)?;
+            conditions.check(&object.info)?;
+            let span = span(range, object.info.size)?;
             match object.blob.read(span.clone()).await {
                 Ok(body) => return Ok((object, span, body)),
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
@@ -59,10 +59,10 @@ pub(super) struct ReadConditions {
 
 impl ReadConditions {
     /// Checks the conditions in the order of RFC 9110, in which an ETag takes precedence over a time.
-    pub(super) fn check(&self, about: &About) -> S3Result<()> {
-        let modified = Timestamp::from(whole_seconds(about.modified));
+    pub(super) fn check(&self, info: &ObjectInfo) -> S3Result<()> {
+        let modified = Timestamp::from(whole_seconds(info.modified));
         let is_expected = match (&self.if_match, &self.if_unmodified_since) {
-            (Some(wanted), _) => matches(wanted, about),
+            (Some(wanted), _) => matches(wanted, info),
             (None, Some(time)) => modified <= *time,
             (None, None) => true,
         };
@@ -70,13 +70,13 @@ impl ReadConditions {
             return Err(precondition_failed());
         }
         let is_known = match (&self.if_none_match, &self.if_modified_since) {
-            (Some(known), _) => matches(known, about),
+            (Some(known), _) => matches(known, info),
             (None, Some(time)) => modified <= *time,
             (None, None) => false,
         };
         if is_known {
             let mut error = s3_error!(NotModified);
-            let tag = etag(about).to_http_header().map_err(S3Error::internal_error)?;
+            let tag = etag(info).to_http_header().map_err(S3Error::internal_error)?;
             error.set_headers(HeaderMap::from_iter([(ETAG, tag)]));
             return Err(error);
         }
@@ -84,8 +84,8 @@ impl ReadConditions {
     }
 }
 
-pub(super) fn etag(about: &About) -> ETag {
-    ETag::Strong(about.etag.clone())
+pub(super) fn etag(info: &ObjectInfo) -> ETag {
+    ETag::Strong(info.etag.clone())
 }
 
 /// A time in whole seconds, as in HTTP dates.
@@ -127,9 +127,9 @@ pub(super) async fn receive(
     length: Option<i64>,
     max_bytes: u64,
     budget: &Arc<Budget>,
-) -> S3Result<Piece> {
+) -> S3Result<Chunk> {
     let mut held = budget.take(0).map_err(failed)?;
-    let Some(mut body) = body else { return Ok(Piece { bytes: Bytes::new(), _held: Arc::new(held) }) };
+    let Some(mut body) = body else { return Ok(Chunk { bytes: Bytes::new(), _held: Arc::new(held) }) };
     let expected = length.and_then(|length| u64::try_from(length).ok());
     if expected.is_some_and(|length| length > max_bytes) {
         return Err(refuse(body, too_large()).await);
@@ -158,7 +158,7 @@ pub(super) async fn receive(
     }
     // Only a body of unknown length, or of more than MAX_RESERVED_BYTES, has unused capacity.
     bytes.shrink_to_fit();
-    Ok(Piece { bytes: Bytes::from(bytes), _held: Arc::new(held) })
+    Ok(Chunk { bytes: Bytes::from(bytes), _held: Arc::new(held) })
 }
 
 /// How much of a refused body is still read and discarded. A client that goes on sending to a closed connection may never

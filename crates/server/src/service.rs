@@ -13,7 +13,7 @@ use s3s::{S3, S3Error, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
 use uuid::Uuid;
 
 use super::blob::{Attributes, now};
-use super::budget::Piece;
+use super::budget::Chunk;
 use super::credentials::{Credentials, KnownKeys};
 use super::directory::{self, SessionCheck, Sessions, is_directory};
 use super::faults::{IgnoreCondition, RacyCondition};
@@ -255,9 +255,9 @@ impl S3 for Service {
             std::mem::take(&mut conditions).check(self.store.bucket(&bucket)?.object(&key).as_deref())?;
             tokio::time::sleep(gap).await;
         }
-        let about =
+        let info =
             self.write(move |store| store.put(&bucket, &key, &conditions, attributes, vec![body])).await?;
-        Ok(S3Response::new(PutObjectOutput { e_tag: Some(etag(&about)), ..PutObjectOutput::default() }))
+        Ok(S3Response::new(PutObjectOutput { e_tag: Some(etag(&info)), ..PutObjectOutput::default() }))
     }
 
     async fn get_object(&self, request: S3Request<GetObjectInput>) -> Answer<GetObjectOutput> {
@@ -273,10 +273,10 @@ impl S3 for Service {
             if_unmodified_since: input.if_unmodified_since,
         };
         let (object, span, body) = self.read(&input.bucket, &input.key, input.range, &conditions).await?;
-        let about = &object.about;
-        let attributes = about.attributes.clone();
+        let info = &object.info;
+        let attributes = info.attributes.clone();
         let content_range =
-            input.range.map(|_| format!("bytes {}-{}/{}", span.start, span.end - 1, about.size));
+            input.range.map(|_| format!("bytes {}-{}/{}", span.start, span.end - 1, info.size));
         Ok(S3Response::new(GetObjectOutput {
             accept_ranges: Some("bytes".to_owned()),
             body: Some(body),
@@ -287,8 +287,8 @@ impl S3 for Service {
             content_length: Some((span.end - span.start) as i64),
             content_range,
             content_type: Some(attributes.content_type.unwrap_or_else(|| UNTYPED.to_owned())),
-            e_tag: Some(etag(about)),
-            last_modified: Some(Timestamp::from(about.modified)),
+            e_tag: Some(etag(info)),
+            last_modified: Some(Timestamp::from(info.modified)),
             metadata: attributes.metadata,
             ..GetObjectOutput::default()
         }))
@@ -298,25 +298,25 @@ impl S3 for Service {
         let input = request.input;
         only_version(input.version_id.as_deref())?;
         let object = self.store.object(&input.bucket, &input.key)?;
-        let about = &object.about;
+        let info = &object.info;
         let conditions = ReadConditions {
             if_match: input.if_match,
             if_none_match: input.if_none_match,
             if_modified_since: input.if_modified_since,
             if_unmodified_since: input.if_unmodified_since,
         };
-        conditions.check(about)?;
-        let attributes = about.attributes.clone();
+        conditions.check(info)?;
+        let attributes = info.attributes.clone();
         Ok(S3Response::new(HeadObjectOutput {
             accept_ranges: Some("bytes".to_owned()),
             cache_control: attributes.cache_control,
             content_disposition: attributes.content_disposition,
             content_encoding: attributes.content_encoding,
             content_language: attributes.content_language,
-            content_length: Some(about.size as i64),
+            content_length: Some(info.size as i64),
             content_type: Some(attributes.content_type.unwrap_or_else(|| UNTYPED.to_owned())),
-            e_tag: Some(etag(about)),
-            last_modified: Some(Timestamp::from(about.modified)),
+            e_tag: Some(etag(info)),
+            last_modified: Some(Timestamp::from(info.modified)),
             metadata: attributes.metadata,
             ..HeadObjectOutput::default()
         }))
@@ -344,12 +344,12 @@ impl S3 for Service {
             S3ErrorCode::NotModified => precondition_failed(),
             _ => error,
         })?;
-        let held = Arc::new(self.store.budget.take(object.about.size).map_err(failed)?);
+        let held = Arc::new(self.store.budget.take(object.info.size).map_err(failed)?);
         let chunks: Vec<Bytes> = body.try_collect().await.map_err(unreadable)?;
-        let pieces = chunks.into_iter().map(|bytes| Piece { bytes, _held: held.clone() }).collect();
+        let pieces = chunks.into_iter().map(|bytes| Chunk { bytes, _held: held.clone() }).collect();
         let attributes = match input.metadata_directive {
             Some(directive) if directive.as_str() == MetadataDirective::REPLACE => attributes!(input),
-            _ => object.about.attributes.clone(),
+            _ => object.info.attributes.clone(),
         };
         // `s3s` doesn't parse these two headers of a copy. Ignoring them would overwrite an object that must be kept.
         let conditions = Conditions {
@@ -357,11 +357,10 @@ impl S3 for Service {
             if_none_match: condition(&headers, IF_NONE_MATCH)?,
         };
         let (bucket, key) = (input.bucket, input.key);
-        let about =
-            self.write(move |store| store.put(&bucket, &key, &conditions, attributes, pieces)).await?;
+        let info = self.write(move |store| store.put(&bucket, &key, &conditions, attributes, pieces)).await?;
         let result = CopyObjectResult {
-            e_tag: Some(etag(&about)),
-            last_modified: Some(Timestamp::from(about.modified)),
+            e_tag: Some(etag(&info)),
+            last_modified: Some(Timestamp::from(info.modified)),
             ..CopyObjectResult::default()
         };
         Ok(S3Response::new(CopyObjectOutput {
@@ -513,14 +512,14 @@ impl S3 for Service {
         let conditions = Conditions { if_match: input.if_match, if_none_match: input.if_none_match };
         let (bucket, key) = (input.bucket.clone(), input.key.clone());
         // Joining the parts takes long in memory, too.
-        let about =
+        let info =
             self.write_slowly(move |store| store.put(&bucket, &key, &conditions, attributes, pieces)).await?;
         self.uploads.0.lock().remove(&input.upload_id);
         Ok(S3Response::new(CompleteMultipartUploadOutput {
             location: Some(format!("/{}/{}", input.bucket, input.key)),
             bucket: Some(input.bucket),
             key: Some(input.key),
-            e_tag: Some(etag(&about)),
+            e_tag: Some(etag(&info)),
             ..CompleteMultipartUploadOutput::default()
         }))
     }

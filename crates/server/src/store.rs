@@ -17,8 +17,8 @@ use s3s::dto::{ETag, ETagCondition};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 use uuid::Uuid;
 
-use super::blob::{About, Attributes, Blob, Object, now};
-use super::budget::{Budget, Piece};
+use super::blob::{Attributes, Blob, Object, ObjectInfo, now};
+use super::budget::{Budget, Chunk};
 use super::files::{Files, StagedFile};
 
 const STRIPES: usize = 64;
@@ -43,14 +43,14 @@ pub(super) struct Bucket {
 
 /// What a store finds on disk when it starts.
 #[derive(Default)]
-pub(super) struct Found {
+pub(super) struct Recovered {
     pub(super) buckets: BTreeMap<String, (SystemTime, Objects)>,
     pub(super) last_sequence: u64,
 }
 
 /// The bytes of a write before the final check of its conditions.
 enum Staged {
-    Memory(Piece),
+    Memory(Chunk),
     File(StagedFile),
 }
 
@@ -62,7 +62,7 @@ pub(super) struct Conditions {
 }
 
 impl Store {
-    pub(super) fn new(files: Option<Files>, found: Found, budget: Arc<Budget>) -> Self {
+    pub(super) fn new(files: Option<Files>, found: Recovered, budget: Arc<Budget>) -> Self {
         let buckets = found.buckets.into_iter().map(|(name, (created, objects))| {
             let objects = RwLock::new(objects);
             (name, Arc::new(Bucket { created, objects }))
@@ -133,20 +133,20 @@ impl Store {
         key: &str,
         conditions: &Conditions,
         attributes: Attributes,
-        pieces: Vec<Piece>,
-    ) -> S3Result<About> {
+        pieces: Vec<Chunk>,
+    ) -> S3Result<ObjectInfo> {
         // Checked early to save writing bytes in vain. The check that counts is the one under the lock.
         conditions.check(self.bucket(bucket)?.object(key).as_deref())?;
-        let about = About {
+        let info = ObjectInfo {
             etag: Uuid::new_v4().simple().to_string(),
             size: pieces.iter().map(|piece| piece.bytes.len() as u64).sum(),
             modified: now(),
             attributes,
         };
-        let held = Some(self.budget.take(about.attributes.entry_bytes(key)).map_err(failed)?);
+        let held = Some(self.budget.take(info.attributes.entry_bytes(key)).map_err(failed)?);
         let staged = match &self.files {
-            None => Staged::Memory(Piece::join(pieces, &self.budget).map_err(failed)?),
-            Some(files) => Staged::File(files.stage(bucket, key, &about, pieces).map_err(failed)?),
+            None => Staged::Memory(Chunk::join(pieces, &self.budget).map_err(failed)?),
+            Some(files) => Staged::File(files.stage(bucket, key, &info, pieces).map_err(failed)?),
         };
 
         let _sole_writer = self.lock(bucket, key);
@@ -157,13 +157,13 @@ impl Store {
             Staged::Memory(piece) => Blob::Memory(piece),
             Staged::File(file) => Blob::File(file.publish(sequence).map_err(failed)?),
         };
-        let object = Arc::new(Object { about: about.clone(), blob, _held: held });
+        let object = Arc::new(Object { info: info.clone(), blob, _held: held });
         let replaced = home.objects.write().insert(key.to_owned(), object);
         if let Some(Err(error)) = replaced.map(|old| old.blob.remove()) {
             // The write has succeeded. The next start removes the file that is left over.
             tracing::warn!("cannot remove what was overwritten in bucket {bucket}: {error}");
         }
-        Ok(about)
+        Ok(info)
     }
 
     /// Removes an object if the conditions hold. A missing object is no error, as in S3.
@@ -197,24 +197,22 @@ impl Conditions {
     pub(super) fn check(&self, current: Option<&Object>) -> S3Result<()> {
         if let Some(wanted) = &self.if_match {
             let current = current.ok_or_else(no_such_key)?;
-            if !matches(wanted, &current.about) {
+            if !matches(wanted, &current.info) {
                 return Err(precondition_failed());
             }
         }
         match (&self.if_none_match, current) {
-            (Some(unwanted), Some(current)) if matches(unwanted, &current.about) => {
-                Err(precondition_failed())
-            }
+            (Some(unwanted), Some(current)) if matches(unwanted, &current.info) => Err(precondition_failed()),
             _ => Ok(()),
         }
     }
 }
 
 /// Whether an object meets an ETag condition. A weak ETag never matches, since this server has none.
-pub(super) fn matches(condition: &ETagCondition, about: &About) -> bool {
+pub(super) fn matches(condition: &ETagCondition, info: &ObjectInfo) -> bool {
     match condition {
         ETagCondition::Any => true,
-        ETagCondition::ETag(ETag::Strong(etag)) => *etag == about.etag,
+        ETagCondition::ETag(ETag::Strong(etag)) => *etag == info.etag,
         ETagCondition::ETag(ETag::Weak(_)) => false,
     }
 }

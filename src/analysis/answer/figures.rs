@@ -5,7 +5,7 @@ use std::fmt;
 use super::Side;
 use crate::analysis::doubt::interval;
 use crate::analysis::figure::{Figure, dollars, latency};
-use crate::analysis::{CatchUp, Footprint, Question, Stored};
+use crate::analysis::{CatchUp, Footprint, RunContext, Stored};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::grouped;
 
@@ -27,7 +27,7 @@ impl KeyFigure {
     }
 
     /// The p99, or the highest latency of too few messages. `None` for a collapsed rate, which lacks its slow messages.
-    fn latency(step: &StepReport, question: &Question) -> Option<Self> {
+    fn latency(step: &StepReport, context: &RunContext) -> Option<Self> {
         let summary =
             step.consumer.latency.as_ref().filter(|_| step.verdict.outcome != Outcome::Collapsed)?;
         let [p50, p99, max] =
@@ -44,7 +44,7 @@ impl KeyFigure {
             return Some(Self::new("highest latency", max + &margin, note));
         }
         let floor =
-            question.floor_seconds(step, 99.0).map(|floor| format!("floor about {}; ", latency(floor)));
+            context.floor_seconds(step, 99.0).map(|floor| format!("floor about {}; ", latency(floor)));
         let sure = Self::sure(step, 99.0).map(|sure| sure + "; ").unwrap_or_default();
         let median = step.bounds(50.0).filter(|bounds| bounds.low_us > 0);
         let median = median.map(|bounds| format!(", {}", interval(bounds))).unwrap_or_default();
@@ -59,8 +59,8 @@ impl KeyFigure {
     }
 
     /// The percentiles of the objective other than p99.
-    fn limited(step: &StepReport, question: &Question) -> impl Iterator<Item = Self> {
-        question.percentiles(step).into_iter().filter(|&percentile| percentile != 99.0).filter_map(
+    fn limited(step: &StepReport, context: &RunContext) -> impl Iterator<Item = Self> {
+        context.percentiles(step).into_iter().filter(|&percentile| percentile != 99.0).filter_map(
             |percentile| {
                 let value = latency(Figure::Percentile(percentile).of(step).ok()?);
                 Some(Self::new(format!("p{percentile} latency"), value, Self::sure(step, percentile)?))
@@ -80,11 +80,11 @@ impl KeyFigure {
     }
 
     /// The requests at the rate that ran, and what the store holds.
-    fn footprint(step: &StepReport, question: &Question) -> [Self; 2] {
-        let Footprint { load, stored } = Footprint::new(step, &question.deployment);
+    fn footprint(step: &StepReport, context: &RunContext) -> [Self; 2] {
+        let Footprint { load, stored } = Footprint::new(step, &context.deployment);
         let kinds = format!("{:.1} PUT, {:.1} GET, {:.1} LIST", load.puts, load.gets, load.lists);
-        let (when, average) = (Stored::when(question.retention_seconds), question.on_average(step));
-        let copies = if question.store.kind.is_own() { "; parity or replicas come on top" } else { "" };
+        let (when, average) = (Stored::when(context.retention_seconds), context.on_average(step));
+        let copies = if context.store.kind.is_own() { "; parity or replicas come on top" } else { "" };
         let objects = format!("{} objects, {when}{average}{copies}", stored.count());
         [
             Self::new("requests a second", format!("{:.1}", load.requests()), kinds),
@@ -93,9 +93,9 @@ impl KeyFigure {
     }
 
     /// What a store costs, beside the price of a broker if there is one.
-    fn store_cost(step: &StepReport, question: &Question, broker_usd: Option<f64>) -> Self {
-        let name = if question.is_billed { "cost a month" } else { "would cost a month" };
-        let mut note = format!("on {}{}", question.prices, question.on_average(step));
+    fn store_cost(step: &StepReport, context: &RunContext, broker_usd: Option<f64>) -> Self {
+        let name = if context.is_billed { "cost a month" } else { "would cost a month" };
+        let mut note = format!("on {}{}", context.prices, context.on_average(step));
         if !step.has_steady_state() {
             note += ", with the run's start and end";
         }
@@ -103,45 +103,45 @@ impl KeyFigure {
             let storage = step.bill.map_or(step.cost.storage_usd_per_month, |bill| bill.parts.storage);
             let requests = step.total_usd() - storage - step.cost.machines_usd_per_month;
             note += &format!("; {} for requests", dollars(requests));
-            if question.retention_seconds.is_some() && step.retention.is_empty() && step.bill.is_none() {
+            if context.retention_seconds.is_some() && step.retention.is_empty() && step.bill.is_none() {
                 note += ", without those of retention";
             }
-            if !question.is_billed && step.consumer.discovery.as_ref().is_some_and(|found| found.notified > 0)
+            if !context.is_billed && step.consumer.discovery.as_ref().is_some_and(|found| found.notified > 0)
             {
                 note += ", without the polls that notifications saved";
             }
             note.extend(step.bill.map(|bill| format!("; floor {}", dollars(bill.floor.total()))));
         }
-        note.extend(question.other_region.iter().map(|region| format!("; {region} has prices of its own")));
+        note.extend(context.other_region.iter().map(|region| format!("; {region} has prices of its own")));
         note.extend(broker_usd.map(|usd| format!("; the broker costs {}", dollars(usd))));
-        let bars = broker_usd.map(|usd| [(question.label(step), step.total_usd()), ("broker", usd)]);
+        let bars = broker_usd.map(|usd| [(context.label(step), step.total_usd()), ("broker", usd)]);
         Self { bars, ..Self::new(name, dollars(step.total_usd()), note) }
     }
 
     /// What the topic would cost on Kafka; `None` if a price was given.
-    fn estimate(name: &str, step: &StepReport, question: &Question) -> Option<Self> {
-        let cost = question.kafka_estimate(step)?;
+    fn estimate(name: &str, step: &StepReport, context: &RunContext) -> Option<Self> {
+        let cost = context.kafka_estimate(step)?;
         let value = format!("{} + machines", dollars(cost.usd_per_month()));
-        Some(Self::new(name, value, cost.parts() + &question.on_average(step)))
+        Some(Self::new(name, value, cost.parts() + &context.on_average(step)))
     }
 
     /// The figures of a rate. One that isn't sustained has no steady state, and so no footprint or cost. A store is
     /// `beside_kafka` if that ran too, and has its own figures.
-    pub(super) fn all(step: &StepReport, question: &Question, beside_kafka: bool) -> Vec<Self> {
-        let mut figures = Vec::from_iter(Self::latency(step, question));
-        figures.extend(Self::limited(step, question).chain(Self::catch_up(step)));
+    pub(super) fn all(step: &StepReport, context: &RunContext, beside_kafka: bool) -> Vec<Self> {
+        let mut figures = Vec::from_iter(Self::latency(step, context));
+        figures.extend(Self::limited(step, context).chain(Self::catch_up(step)));
         if step.verdict.outcome != Outcome::Sustained {
             let note = format!("of {}; {} lost", grouped(step.to_receive()), grouped(step.consumer.lost()));
             figures.push(Self::new("messages received", grouped(step.consumer.received), note));
         } else if step.has_store() {
-            figures.extend(Self::footprint(step, question));
-            figures.push(Self::store_cost(step, question, question.broker_usd.filter(|_| !beside_kafka)));
-            figures.extend(Self::estimate("on Kafka, estimated", step, question).filter(|_| !beside_kafka));
+            figures.extend(Self::footprint(step, context));
+            figures.push(Self::store_cost(step, context, context.broker_usd.filter(|_| !beside_kafka)));
+            figures.extend(Self::estimate("on Kafka, estimated", step, context).filter(|_| !beside_kafka));
         } else {
             let (usd, how) =
-                question.broker_usd.map_or(("unknown".to_owned(), "give"), |usd| (dollars(usd), "from"));
+                context.broker_usd.map_or(("unknown".to_owned(), "give"), |usd| (dollars(usd), "from"));
             let given = Self::new("cost a month", usd, format!("{how} --broker-cost-per-month"));
-            figures.push(Self::estimate("cost a month, estimated", step, question).unwrap_or(given));
+            figures.push(Self::estimate("cost a month, estimated", step, context).unwrap_or(given));
         }
         figures
     }
@@ -149,7 +149,7 @@ impl KeyFigure {
     /// The same for each of several sides, under its name.
     pub(super) fn by_side(sides: &[(&Side, &StepReport)], beside_kafka: bool) -> Vec<Self> {
         let figures = sides.iter().enumerate().flat_map(|(index, (side, step))| {
-            Self::all(step, side.question, beside_kafka).into_iter().map(move |figure| Self {
+            Self::all(step, side.context, beside_kafka).into_iter().map(move |figure| Self {
                 name: format!("{}: {}", side.name.as_deref().unwrap_or_default(), figure.name),
                 side: Some(index),
                 ..figure

@@ -123,7 +123,7 @@ pub(super) enum Kind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display)]
 pub(super) enum Reach {
     #[strum(to_string = "is out of reach")]
-    TooDear,
+    TooExpensive,
     #[strum(to_string = "leaves the store too little time at this commit interval; `s3mq tune` finds one")]
     TooSlow,
     #[strum(to_string = "depends on how often consumers poll")]

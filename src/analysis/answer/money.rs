@@ -4,8 +4,8 @@ use std::fmt;
 
 use super::finding::Kind;
 use crate::analysis::Traffic;
+use crate::analysis::context::RunContext;
 use crate::analysis::figure::{dollars, rounded_usd};
-use crate::analysis::question::Question;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::store::StoreKind;
 
@@ -27,15 +27,15 @@ impl Costs {
     /// `broker` is its name, and the rate and the question that its price follows from.
     pub(super) fn new(
         step: &StepReport,
-        question: &Question,
-        (name, of_broker, asked): (&'static str, &StepReport, &Question),
+        context: &RunContext,
+        (name, of_broker, asked): (&'static str, &StepReport, &RunContext),
     ) -> Option<Self> {
         let is_steady = of_broker.verdict.outcome == Outcome::Sustained;
         let estimate = asked.kafka_estimate(of_broker).filter(|_| is_steady).map(|cost| cost.usd_per_month());
-        let is_embedded = question.store.kind == StoreKind::Embedded;
-        let is_billed = question.is_billed && !is_embedded;
-        (step.has_store() && question.is_met(step)).then_some(Self {
-            store: if is_billed { question.name(step) } else { question.price_list() }.to_owned(),
+        let is_embedded = context.store.kind == StoreKind::Embedded;
+        let is_billed = context.is_billed && !is_embedded;
+        (step.has_store() && context.is_met(step)).then_some(Self {
+            store: if is_billed { context.name(step) } else { context.price_list() }.to_owned(),
             is_billed,
             usd: rounded_usd(step.total_usd()),
             broker: asked.broker_usd.map(|_| name),
@@ -79,27 +79,27 @@ impl fmt::Display for Costs {
 }
 
 /// Why the bytes and the cost of a sustained rate may not be what its reader expects.
-pub(super) fn provisos(step: &StepReport, question: &Question) -> Vec<Kind> {
+pub(super) fn provisos(step: &StepReport, context: &RunContext) -> Vec<Kind> {
     if step.verdict.outcome != Outcome::Sustained {
         return Vec::new();
     }
-    let deployment = &question.deployment;
+    let deployment = &context.deployment;
     let kms = deployment.kms_usd(&Traffic::billed(step, deployment), step.bill.is_some());
     let average = deployment.average_rate.and_then(|average| {
         // Irregular commits take more polls and conflicts. Without an interval, smaller files are committed more often.
         let files = |rate| deployment.steady_files_and_commits(rate)[0];
-        let has_other_pace = question.interval_ms.is_none() || files(average) < 0.9 * files(step.rate);
+        let has_other_pace = context.interval_ms.is_none() || files(average) < 0.9 * files(step.rate);
         match step.rate < average {
             true => Some(Kind::BelowAverage(average.grouped())),
             false => (step.has_store() && average < step.rate && has_other_pace)
                 .then(|| Kind::OtherPace(average.grouped())),
         }
     });
-    let assumptions = question.kafka_estimate(step).map(|_| Kind::Assumptions(question.topic.assumptions()));
+    let assumptions = context.kafka_estimate(step).map(|_| Kind::Assumptions(context.topic.assumptions()));
     [
         average,
         kms.map(dollars).map(Kind::Kms),
-        question.flattered.clone().map(Kind::CompressesTooWell),
+        context.compression_warning.clone().map(Kind::CompressesTooWell),
         assumptions,
     ]
     .into_iter()
@@ -116,7 +116,7 @@ mod tests {
     use crate::model::tests::info_of;
 
     fn answer(info: &RunInfo, step: &StepReport) -> Answer {
-        Answer::from_steps(&[step], &Question::of(info))
+        Answer::from_steps(&[step], &RunContext::of(info))
     }
 
     #[test]
@@ -149,7 +149,7 @@ mod tests {
     #[test]
     fn kafka_is_estimated_from_the_compressed_bytes_at_the_average() {
         let usd = |info: &RunInfo, step: &StepReport| {
-            Question::of(info).kafka_estimate(step).map(|cost| cost.usd_per_month().round())
+            RunContext::of(info).kafka_estimate(step).map(|cost| cost.usd_per_month().round())
         };
         let (mut info, mut step) = (info_of("--retention 1d"), costing(0.0));
         assert_eq!(usd(&info, &step), Some(191.0));
@@ -203,9 +203,9 @@ mod tests {
 
     #[test]
     fn padding_that_compression_flatters_is_in_the_answer() {
-        for (payload, is_flattered) in [("text", true), ("random", false)] {
+        for (payload, is_warned) in [("text", true), ("random", false)] {
             let info = info_of(&format!("--message-size 1000 --data-compression zstd --payload {payload}"));
-            assert_eq!(answer(&info, &costing(1.0)).to_string().contains("come out too low"), is_flattered);
+            assert_eq!(answer(&info, &costing(1.0)).to_string().contains("come out too low"), is_warned);
         }
     }
 }

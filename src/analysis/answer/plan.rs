@@ -21,7 +21,7 @@ impl Plan {
         }
         reaches.sort_by_key(|found| found.0);
         let decision = reaches.first().map(|found| match found.0 {
-            Reach::TooDear | Reach::TooSlow => Decision::Missed,
+            Reach::TooExpensive | Reach::TooSlow => Decision::Missed,
             Reach::DependsOnPolls | Reach::Unknown => Decision::Undecided,
             Reach::Within => Decision::Met,
         });
@@ -58,7 +58,8 @@ impl Plan {
         answer.table = Table::new(self.rates.iter().map(row).collect());
         answer.add([Kind::Calculation].into_iter().chain(highest.saving.map(Kind::Saving)));
         answer.findings.extend(reaches.into_iter().map(|(reach, limit, rate)| {
-            let is_of_rate = self.rates.len() > 1 && matches!(reach, Reach::TooDear | Reach::DependsOnPolls);
+            let is_of_rate =
+                self.rates.len() > 1 && matches!(reach, Reach::TooExpensive | Reach::DependsOnPolls);
             Finding::new(
                 is_of_rate.then(|| format!("From {}/s on", rate.grouped())),
                 Kind::Reach(limit.clone(), reach),
@@ -69,7 +70,7 @@ impl Plan {
 
     fn reach(&self, limit: &Assertion, plan: &RatePlan) -> Reach {
         match (limit.max_usd(), plan.bill.map(|bill| bill.usd_per_month)) {
-            (Some(limit), [low, _]) if low > limit => Reach::TooDear,
+            (Some(limit), [low, _]) if low > limit => Reach::TooExpensive,
             (Some(limit), [_, high]) if high > limit => Reach::DependsOnPolls,
             (Some(_), _) => Reach::Within,
             _ if limit.is_within_the_wait(Duration::from_secs_f64(self.commit_seconds)) => Reach::TooSlow,

@@ -24,13 +24,13 @@ fn at(sweeps: &[Sweep], rate: Rate) -> impl Iterator<Item = (&Sweep, &StepReport
 
 /// What all sweeps measured at a rate, or else at their first.
 fn measured(sweeps: &[Sweep], rate: Rate) -> String {
-    let runs = sweeps.iter().map(|sweep| (sweep.step(rate).unwrap_or(sweep.first()), &sweep.question));
+    let runs = sweeps.iter().map(|sweep| (sweep.step(rate).unwrap_or(sweep.first()), &sweep.context));
     super::side::measured(&Vec::from_iter(runs))
 }
 
 /// Those of them that sustain it within their objective.
 fn passing(sweeps: &[Sweep], rate: Rate) -> Vec<(&Sweep, &StepReport)> {
-    at(sweeps, rate).filter(|(sweep, step)| sweep.question.is_met(step)).collect()
+    at(sweeps, rate).filter(|(sweep, step)| sweep.context.is_met(step)).collect()
 }
 
 impl Answer {
@@ -42,8 +42,8 @@ impl Answer {
             (answer.decision, answer.rate, std::cmp::Reverse(latency.map(|latency| latency.p99_us)))
         })?;
         let (passed, all) = (passing(runs, answer.rate).len(), at(runs, answer.rate).count());
-        let (step, question) = (worst.step(answer.rate)?, &worst.question);
-        let verdict = format!("{} {} in {passed} of {all} runs", question.name(step), goal(step, question));
+        let (step, context) = (worst.step(answer.rate)?, &worst.context);
+        let verdict = format!("{} {} in {passed} of {all} runs", context.name(step), goal(step, context));
         answer.headline = headline(answer.decision, &verdict);
         answer.measured = measured(runs, answer.rate);
         answer.add([Kind::WorstRun(worst.name.clone())]);
@@ -76,7 +76,7 @@ impl Answer {
             measured: measured(runs, rate),
             ..Self::new(decision, "", rate)
         };
-        answer.add(runs.iter().flat_map(|run| store(&run.question)));
+        answer.add(runs.iter().flat_map(|run| store(&run.context)));
         answer.add(comparison.notes.iter().cloned().map(Kind::Comparison));
         Some(answer)
     }
@@ -108,9 +108,9 @@ impl Answer {
 
 /// Which sweep does best at a rate that all have, as a clause.
 fn leader(sweeps: &[Sweep], rate: Rate) -> String {
-    let has_objective = sweeps.iter().any(|sweep| !sweep.question.objective.is_empty());
+    let has_objective = sweeps.iter().any(|sweep| !sweep.context.objective.is_empty());
     let passing = passing(sweeps, rate);
-    let is_judged = has_objective && passing.iter().all(|(sweep, _)| !sweep.question.objective.is_empty());
+    let is_judged = has_objective && passing.iter().all(|(sweep, _)| !sweep.context.objective.is_empty());
     let p99s = passing.iter().map(|(sweep, step)| Some((&sweep.name, p99(step)?, *step)));
     let mut p99s = p99s.collect::<Option<Vec<_>>>().unwrap_or_default();
     p99s.sort_by(|a, b| a.1.total_cmp(&b.1));

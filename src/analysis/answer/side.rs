@@ -4,7 +4,7 @@ use super::finding::{Finding, Kind};
 use super::money::provisos;
 use crate::analysis::blame::{Blame, blame};
 use crate::analysis::notes::obstacles;
-use crate::analysis::{Decision, Question, unmet};
+use crate::analysis::{Decision, RunContext, unmet};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::store::StoreKind;
 use crate::model::units::{Rate, grouped};
@@ -14,7 +14,7 @@ pub(crate) struct Side<'a> {
     pub(crate) name: Option<String>,
     /// Lowest first.
     pub(crate) steps: Vec<&'a StepReport>,
-    pub(crate) question: &'a Question,
+    pub(crate) context: &'a RunContext,
 }
 
 impl<'a> Side<'a> {
@@ -24,7 +24,7 @@ impl<'a> Side<'a> {
 
     /// The highest rate up to which all are sustained and meet the objective, and the first that doesn't.
     pub(super) fn met(&self) -> [Option<&'a StepReport>; 2] {
-        let passed = self.steps.iter().take_while(|step| self.question.is_met(step)).count();
+        let passed = self.steps.iter().take_while(|step| self.context.is_met(step)).count();
         [self.steps[..passed].last().copied(), self.steps.get(passed).copied()]
     }
 
@@ -36,8 +36,8 @@ impl<'a> Side<'a> {
     /// The decision on a rate, which rests on the lower ones too.
     pub(super) fn decision(&self, step: &StepReport) -> Decision {
         let mut lower = self.steps.iter().filter(|lower| lower.rate < step.rate);
-        match self.question.decision(step) {
-            Decision::Met if lower.any(|lower| self.question.decision(lower) == Decision::Undecided) => {
+        match self.context.decision(step) {
+            Decision::Met if lower.any(|lower| self.context.decision(lower) == Decision::Undecided) => {
                 Decision::Undecided
             }
             _ if self.is_inconclusive(step) => Decision::Undecided,
@@ -48,7 +48,7 @@ impl<'a> Side<'a> {
     /// Whether a rate fell behind, and s3mq, its machine or a quota may be why.
     pub(super) fn is_inconclusive(&self, step: &StepReport) -> bool {
         matches!(step.verdict.outcome, Outcome::Degrading | Outcome::Collapsed)
-            && self.question.is_held_back(step)
+            && self.context.is_held_back(step)
     }
 
     /// Whether every committed message came, once and in order.
@@ -61,7 +61,7 @@ impl<'a> Side<'a> {
 
     /// What is found at the rate that an answer shows, and at the one that `failed`, which may be the same.
     pub(super) fn findings(&self, shown: &StepReport, failed: Option<&StepReport>) -> Vec<Finding> {
-        let question = self.question;
+        let context = self.context;
         let subject = |step: &StepReport| match (&self.name, step.rate == shown.rate) {
             (name, true) => name.clone(),
             (Some(name), false) => Some(format!("{name} at {}/s", step.rate.grouped())),
@@ -73,46 +73,46 @@ impl<'a> Side<'a> {
         };
         // An undecided objective goes before a percentile that is only rough.
         let mut steps = self.steps.clone();
-        steps.sort_by_key(|step| (question.decision(step) != Decision::Undecided, step.rate != shown.rate));
+        steps.sort_by_key(|step| (context.decision(step) != Decision::Undecided, step.rate != shown.rate));
         let doubts =
-            steps.into_iter().filter_map(|step| doubt(subject(step), step, question, is_deciding(step)));
+            steps.into_iter().filter_map(|step| doubt(subject(step), step, context, is_deciding(step)));
         let mut findings = Vec::from_iter(doubts);
         let mut add = |step: &StepReport, kinds: Vec<Kind>| {
             findings.extend(kinds.into_iter().map(|kind| Finding::new(subject(step), kind)));
         };
         for step in failed_too.into_iter().chain([shown]) {
-            add(step, limits(step, question).chain(obstacles(step).map(Kind::Obstacle)).collect());
+            add(step, limits(step, context).chain(obstacles(step).map(Kind::Obstacle)).collect());
         }
         // The verdict names the limit that its own rate misses.
         if let Some(step) =
             failed.filter(|step| failed_too.is_some() || step.verdict.outcome != Outcome::Sustained)
         {
-            add(step, vec![Kind::Failure(why(step, question))]);
+            add(step, vec![Kind::Failure(why(step, context))]);
         }
         let higher = self
             .steps
             .iter()
-            .find(|step| failed.is_some_and(|failed| step.rate > failed.rate) && question.is_met(step));
+            .find(|step| failed.is_some_and(|failed| step.rate > failed.rate) && context.is_met(step));
         add(shown, Vec::from_iter(higher.map(|step| Kind::HigherRatePasses(step.rate.grouped()))));
-        add(shown, store(question).chain(provisos(shown, question)).collect());
+        add(shown, store(context).chain(provisos(shown, context)).collect());
         findings
     }
 
     /// Where the latency of a rate comes from. That is a remark only if it is the store's, and may be too high.
     pub(super) fn blame(&self, step: &StepReport, failed: Option<&StepReport>) -> Vec<Finding> {
-        let question = self.question;
+        let context = self.context;
         // A shorter interval costs more, and adds to the load of a store that is behind already.
         let may_shorten = std::iter::once(step)
             .chain(failed)
-            .all(|step| step.verdict.outcome == Outcome::Sustained && !question.is_too_dear(step));
+            .all(|step| step.verdict.outcome == Outcome::Sustained && !context.is_too_dear(step));
         let is_overloaded = step.machine_load.is_some_and(|load| load.is_overloaded_by_others());
-        let is_met = question.is_met(step) && !question.limits(step).is_empty();
+        let is_met = context.is_met(step) && !context.limits(step).is_empty();
         let finding = |blame: Blame| {
             // The commit interval takes its time on any machine.
             let is_minor = is_met || (is_overloaded && !matches!(blame, Blame::Interval(_)));
             Finding::new(self.name.clone(), Kind::Blame(blame)).minor_if(is_minor)
         };
-        let blames = blame(step, question.interval_ms.unwrap_or(0) as f64 * 1e3, may_shorten);
+        let blames = blame(step, context.interval_ms.unwrap_or(0) as f64 * 1e3, may_shorten);
         blames.into_iter().map(finding).collect()
     }
 }
@@ -121,17 +121,17 @@ impl<'a> Side<'a> {
 pub(super) fn doubt(
     subject: Option<String>,
     step: &StepReport,
-    question: &Question,
+    context: &RunContext,
     is_deciding: bool,
 ) -> Option<Finding> {
-    let matters = question.decision(step) == Decision::Undecided
-        || (is_deciding && (step.tentative || question.is_met(step)));
-    Some(Finding::new(subject, Kind::Doubt(question.doubt(step)?)).minor_if(!matters))
+    let matters = context.decision(step) == Decision::Undecided
+        || (is_deciding && (step.tentative || context.is_met(step)));
+    Some(Finding::new(subject, Kind::Doubt(context.doubt(step)?)).minor_if(!matters))
 }
 
 /// Why the figures are not those of a real store in good health.
-pub(super) fn store(question: &Question) -> impl Iterator<Item = Kind> {
-    let store = question.store;
+pub(super) fn store(context: &RunContext) -> impl Iterator<Item = Kind> {
+    let store = context.store;
     let server = match store.is_modelled {
         true => Some(Kind::Simulation),
         false => (store.kind == StoreKind::Embedded).then_some(Kind::TestServer),
@@ -140,13 +140,13 @@ pub(super) fn store(question: &Question) -> impl Iterator<Item = Kind> {
 }
 
 /// What may have limited a rate, other than the store or the cluster.
-fn limits(step: &StepReport, question: &Question) -> impl Iterator<Item = Kind> {
+fn limits(step: &StepReport, context: &RunContext) -> impl Iterator<Item = Kind> {
     // A busy machine explains no bill.
-    let is_too_dear = step.verdict.outcome == Outcome::Sustained && question.is_too_dear(step);
-    let load = step.machine_load.filter(|load| load.is_overloaded_by_others() && !question.is_met(step));
+    let is_too_dear = step.verdict.outcome == Outcome::Sustained && context.is_too_dear(step);
+    let load = step.machine_load.filter(|load| load.is_overloaded_by_others() && !context.is_met(step));
     let load = load.filter(|_| !is_too_dear);
     let including =
-        if !step.has_store() || question.store.is_on_loopback { " (with any local server)" } else { "" };
+        if !step.has_store() || context.store.is_on_loopback { " (with any local server)" } else { "" };
     let busy = load.map(|load| Kind::BusyMachine { percent: 100.0 * load.others_share, including });
     // The reasons end with those of the machine, and then that of Kafka's client. Beside the client's, a failure's own
     // can't be told from the machine's.
@@ -155,14 +155,14 @@ fn limits(step: &StepReport, question: &Question) -> impl Iterator<Item = Kind> 
         step.verdict.harness_bound && (of_client == 0 || step.verdict.outcome == Outcome::Sustained);
     let machine =
         step.verdict.reasons.iter().rev().nth(of_client).filter(|_| is_known).cloned().map(Kind::Harness);
-    let kafka = if question.is_excused(step) { Kind::KafkaLimit } else { Kind::KafkaDelay };
+    let kafka = if context.is_excused(step) { Kind::KafkaLimit } else { Kind::KafkaDelay };
     [busy, machine, step.kafka_limits.in_words().map(kafka)].into_iter().flatten()
 }
 
 /// Why a rate fails.
-fn why(step: &StepReport, question: &Question) -> String {
+fn why(step: &StepReport, context: &RunContext) -> String {
     match step.verdict.outcome {
-        Outcome::Sustained => unmet(&question.objective, step).unwrap_or_default(),
+        Outcome::Sustained => unmet(&context.objective, step).unwrap_or_default(),
         Outcome::Collapsed => {
             let missing = step.to_receive().saturating_sub(step.consumer.received);
             format!("{} messages had not come when the drain deadline passed", grouped(missing))
@@ -172,9 +172,9 @@ fn why(step: &StepReport, question: &Question) -> String {
 }
 
 /// Where these rates ran, and for how long.
-pub(super) fn measured(runs: &[(&StepReport, &Question)]) -> String {
+pub(super) fn measured(runs: &[(&StepReport, &RunContext)]) -> String {
     let mut places = Vec::new();
-    for place in runs.iter().map(|(step, question)| question.place(step)) {
+    for place in runs.iter().map(|(step, context)| context.place(step)) {
         if !places.contains(&place) {
             places.push(place);
         }

@@ -5,28 +5,28 @@ use super::money::Costs;
 use super::side::measured;
 use super::{Answer, KeyFigure, Side};
 use crate::analysis::notes::losses;
-use crate::analysis::{Decision, Found, Question};
+use crate::analysis::{Decision, Found, RunContext};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::store::StoreKind;
 
 impl Answer {
     /// An answer with the figures of `step`. `failed` is the first rate that fails, which may be the same.
     pub(super) fn about(side: &Side, step: &StepReport, failed: Option<&StepReport>, verdict: &str) -> Self {
-        let question = side.question;
-        let costs = Costs::new(step, question, ("the broker", step, question));
+        let context = side.context;
+        let costs = Costs::new(step, context, ("the broker", step, context));
         let mut answer = Self {
             findings: [side.findings(step, failed), side.blame(step, failed)].concat(),
-            figures: KeyFigure::all(step, question, false),
-            production: question.production(step),
-            measured: measured(&[(step, question)]),
+            figures: KeyFigure::all(step, context, false),
+            production: context.production(step),
+            measured: measured(&[(step, context)]),
             ..Self::new(Some(side.decision(step)), verdict, step.rate)
         };
         // Nobody asked what a first try on the test server would cost on Kafka.
-        let is_idle = question.store.kind == StoreKind::Embedded && !question.store.is_modelled;
-        let is_minor = is_idle && question.broker_usd.is_none();
+        let is_idle = context.store.kind == StoreKind::Embedded && !context.store.is_modelled;
+        let is_minor = is_idle && context.broker_usd.is_none();
         answer.findings.extend(costs.map(|costs| Finding::new(None, Kind::Costs(costs)).minor_if(is_minor)));
-        answer.add(question.savings(step).first().copied().map(Kind::Saving));
-        answer.add(question.kafka.as_ref().map(|kafka| Kind::KafkaDurability(kafka.durability.clone())));
+        answer.add(context.savings(step).first().copied().map(Kind::Saving));
+        answer.add(context.kafka.as_ref().map(|kafka| Kind::KafkaDurability(kafka.durability.clone())));
         answer
     }
 
@@ -50,7 +50,7 @@ impl Answer {
 
     /// The rate that a search `found`, and how certain it is.
     pub(in crate::analysis) fn of_capacity(side: &Side, found: Option<Found>) -> Option<Self> {
-        let question = side.question;
+        let context = side.context;
         // An interrupted confirmation leaves no result of the rate that was found.
         let Some((found, step)) = found.and_then(|found| Some((found, side.at(found.rate)?))) else {
             return Self::of_sweep(side);
@@ -61,21 +61,21 @@ impl Answer {
                 Some("the search ended before a higher rate was decided")
             }
             None => Some("no higher rate was tried"),
-            Some(step) if question.is_excused(step) => {
+            Some(step) if context.is_excused(step) => {
                 Some("beyond it, a quota or s3mq's client may be the limit")
             }
-            Some(step) => question.is_held_back(step).then_some("beyond it, this machine may be the limit"),
+            Some(step) => context.is_held_back(step).then_some("beyond it, this machine may be the limit"),
         };
         let verdict = format!(
             "the capacity of {} is {}{} messages/s{}",
-            question.name(step),
+            context.name(step),
             if open.is_some() { "at least " } else { "" },
             found.rate.grouped(),
-            question.objective_name(step).map(|name| format!(" with {name}")).unwrap_or_default()
+            context.objective_name(step).map(|name| format!(" with {name}")).unwrap_or_default()
         );
         // The lower rates were only on the way to it.
         let steps = side.steps.iter().copied().filter(|other| other.rate >= step.rate).collect();
-        let mut answer = Self::about(&Side { name: None, steps, question }, step, missed, &verdict);
+        let mut answer = Self::about(&Side { name: None, steps, context }, step, missed, &verdict);
         let seconds = step.producer.sending_seconds;
         answer.add([if found.is_confirmed { Kind::Confirmed(seconds) } else { Kind::Unconfirmed }]);
         answer.add(open.map(Kind::AtLeast));
@@ -83,8 +83,8 @@ impl Answer {
     }
 
     #[cfg(test)]
-    pub(crate) fn from_steps(steps: &[&StepReport], question: &Question) -> Self {
-        let side = Side { name: None, steps: steps.to_vec(), question };
+    pub(crate) fn from_steps(steps: &[&StepReport], context: &RunContext) -> Self {
+        let side = Side { name: None, steps: steps.to_vec(), context };
         Self::of_loss(&side).or_else(|| Self::of_sweep(&side)).unwrap().completed(&[side], "", false)
     }
 }
@@ -92,13 +92,13 @@ impl Answer {
 impl Side<'_> {
     /// How far its rates pass, as a clause.
     pub(super) fn verdict(&self) -> Option<String> {
-        let (question, [met, failed]) = (self.question, self.met());
+        let (context, [met, failed]) = (self.context, self.met());
         let step = met.or(failed)?;
         let beyond = match met.and(failed) {
             Some(next) if self.decision(next) == Decision::Undecided => {
                 format!(", while {} is undecided", next.rate.grouped())
             }
-            Some(next) if question.limits(step).is_empty() => format!(", but not {}", next.rate.grouped()),
+            Some(next) if context.limits(step).is_empty() => format!(", but not {}", next.rate.grouped()),
             Some(next) => format!(", but not at {}", next.rate.grouped()),
             None if met.is_some() && self.steps.len() > 1 => ", the highest rate tried".to_owned(),
             None => String::new(),
@@ -108,15 +108,15 @@ impl Side<'_> {
 
     /// How a rate did, as a clause. It never contradicts the rate's verdict.
     pub(super) fn claim(&self, step: &StepReport) -> String {
-        let (question, rate) = (self.question, step.rate.grouped());
+        let (context, rate) = (self.context, step.rate.grouped());
         if self.is_inconclusive(step) {
             return format!(
                 "this run doesn't show whether {} sustains {rate} messages/s",
-                question.name(step)
+                context.name(step)
             );
         }
         let so_far = if self.decision(step) == Decision::Undecided { " so far" } else { "" };
-        let missed = question.objective.iter().find_map(|limit| Some((limit, limit.failure(step)?)));
+        let missed = context.objective.iter().find_map(|limit| Some((limit, limit.failure(step)?)));
         let did = match missed {
             _ if step.verdict.outcome != Outcome::Sustained => format!("doesn't sustain {rate} messages/s"),
             Some((limit, _)) if limit.lacks_messages(step) => {
@@ -126,15 +126,15 @@ impl Side<'_> {
                 format!("misses {limit:#} at {rate} messages/s with a slow client ({why})")
             }
             Some((limit, why)) => format!("misses {limit:#} at {rate} messages/s ({why})"),
-            None => goal(step, question),
+            None => goal(step, context),
         };
-        format!("{}{so_far} {did}", question.name(step))
+        format!("{}{so_far} {did}", context.name(step))
     }
 }
 
 /// What passing is at a rate: `meets p99 < 1 s at 500 messages/s`.
-pub(super) fn goal(step: &StepReport, question: &Question) -> String {
-    let did = question.objective_name(step).map_or("sustains".to_owned(), |name| format!("meets {name} at"));
+pub(super) fn goal(step: &StepReport, context: &RunContext) -> String {
+    let did = context.objective_name(step).map_or("sustains".to_owned(), |name| format!("meets {name} at"));
     format!("{did} {} messages/s", step.rate.grouped())
 }
 
@@ -155,15 +155,15 @@ mod tests {
     }
 
     #[track_caller]
-    fn said(question: &Question, steps: &[&StepReport], words: &[&str]) -> String {
-        let text = Answer::from_steps(steps, question).to_string();
+    fn said(context: &RunContext, steps: &[&StepReport], words: &[&str]) -> String {
+        let text = Answer::from_steps(steps, context).to_string();
         assert!(words.iter().all(|word| text.contains(word)), "{words:?}: {text}");
         text
     }
 
     #[test]
     fn the_highest_rate_that_is_carried_and_what_comes_of_the_next() {
-        let plain = &Question::default();
+        let plain = &RunContext::default();
         let [low, high, top] = &["1k", "20k", "40k"].map(|rate| step(rate, Outcome::Sustained));
         let [fails, fails_low] = &["30k", "100"].map(|rate| step(rate, Outcome::Degrading));
         said(plain, &[low, high], &["The store sustains 20,000 messages/s, the highest rate tried."]);
@@ -180,29 +180,27 @@ mod tests {
             &["At 50,000 messages/s, messages were lost"],
         );
         assert!(!lossy.contains("Nothing was lost"), "{lossy}");
-        assert!(Answer::of_sweep(&Side { name: None, steps: Vec::new(), question: plain }).is_none());
+        assert!(Answer::of_sweep(&Side { name: None, steps: Vec::new(), context: plain }).is_none());
     }
 
     #[test]
     fn a_sustained_rate_that_misses_the_objective_is_not_called_unsustained() {
         let objective = ["cost<5", "2000:p99<1s"].map(|text| text.parse().unwrap()).into();
-        let question = &Question { objective, broker_usd: Some(400.0), ..Question::default() };
+        let context = &RunContext { objective, broker_usd: Some(400.0), ..RunContext::default() };
         let [low, mut high] = ["1k", "20k"].map(|rate| step(rate, Outcome::Sustained));
         (high.cost.requests_usd_per_month, high.verdict.harness_bound) = (10.0, true);
         let missed = ["it is $10 a month", "costs $400"];
-        let both = said(question, &[&low, &high], &missed);
+        let both = said(context, &[&low, &high], &missed);
         assert!(
             both.starts_with("The store meets cost < $5 a month at 1,000 messages/s, but not at 20,000."),
             "{both}"
         );
-        assert!(
-            said(question, &[&high], &missed).starts_with("The store misses cost < $5 a month at 20,000")
-        );
+        assert!(said(context, &[&high], &missed).starts_with("The store misses cost < $5 a month at 20,000"));
     }
 
     #[test]
     fn a_miss_with_a_slow_client_is_not_blamed_on_the_store() {
-        let (plain, low) = (&Question::default(), step("1k", Outcome::Sustained));
+        let (plain, low) = (&RunContext::default(), step("1k", Outcome::Sustained));
         for outcome in [Outcome::Degrading, Outcome::Collapsed] {
             let mut slow = step("30k", outcome);
             slow.verdict.harness_bound = true;
@@ -211,8 +209,8 @@ mod tests {
         }
         let mut late = crate::analysis::fixtures::with_p99(200, 250, Some(300));
         (late.verdict.harness_bound, late.verdict.reasons) = (true, vec!["it stood still".to_owned()]);
-        let question = Question { objective: vec!["p99<100ms".parse().unwrap()], ..Question::default() };
-        said(&question, &[&late], &["misses p99 < 100 ms", "with a slow client (", "it stood still"]);
+        let context = RunContext { objective: vec!["p99<100ms".parse().unwrap()], ..RunContext::default() };
+        said(&context, &[&late], &["misses p99 < 100 ms", "with a slow client (", "it stood still"]);
     }
 
     #[test]
@@ -220,8 +218,8 @@ mod tests {
         let step = crate::analysis::fixtures::with_p99(200, 250, Some(300));
         for (limit, mark) in [("p99<400ms", '✓'), ("p99<280ms", '?'), ("p99<220ms", '?'), ("p99<190ms", '✗')]
         {
-            let question = Question { objective: vec![limit.parse().unwrap()], ..Question::default() };
-            let answer = Answer::from_steps(&[&step], &question);
+            let context = RunContext { objective: vec![limit.parse().unwrap()], ..RunContext::default() };
+            let answer = Answer::from_steps(&[&step], &context);
             assert_eq!(answer.mark(), mark, "{limit}");
             assert_eq!(answer.headline.starts_with("Undecided: "), mark == '?', "{limit}");
             assert_eq!(answer.sentences().caveats.concat().contains("200-300 ms"), mark == '?', "{answer}");
@@ -232,15 +230,15 @@ mod tests {
     fn a_percentile_of_too_few_messages_is_not_missed() {
         let mut step = crate::analysis::fixtures::with_p99(200, 250, Some(300));
         step.consumer.percentiles.iter_mut().for_each(|one| one.supported = false);
-        let question = Question { objective: vec!["p99<1s".parse().unwrap()], ..Question::default() };
-        said(&question, &[&step], &["Undecided: the store so far has had too few messages for p99 < 1 s"]);
+        let context = RunContext { objective: vec!["p99<1s".parse().unwrap()], ..RunContext::default() };
+        said(&context, &[&step], &["Undecided: the store so far has had too few messages for p99 < 1 s"]);
     }
 
     #[test]
     fn a_limit_of_the_client_is_always_said() {
         let mut held = step("1k", Outcome::Sustained);
         held.kafka_limits.held_back_ms = 200;
-        let caveats = Answer::from_steps(&[&held], &Question::default()).sentences().caveats;
+        let caveats = Answer::from_steps(&[&held], &RunContext::default()).sentences().caveats;
         assert!(caveats.concat().contains("held messages back for 200 ms"), "{caveats:?}");
     }
 
@@ -269,7 +267,7 @@ mod tests {
                 ..info_of("")
             };
             let words = ["requests a second", "objects", name, &info.prices.name];
-            let text = said(&Question::of(&info), &[&step("1k", Outcome::Sustained)], &words);
+            let text = said(&RunContext::of(&info), &[&step("1k", Outcome::Sustained)], &words);
             assert_eq!(text.contains("would cost"), !is_billed, "{kind:?}: {text}");
             assert_eq!(text.contains("embedded store"), kind == Embedded, "{text}");
         }

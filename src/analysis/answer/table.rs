@@ -3,7 +3,7 @@
 use super::Side;
 use crate::analysis::doubt::range;
 use crate::analysis::figure::{Figure, dollars, latency};
-use crate::analysis::{CatchUp, Question};
+use crate::analysis::{CatchUp, RunContext};
 use crate::model::result::{Outcome, StepReport};
 
 /// A row for each rate, side or candidate. Cells have their units.
@@ -33,7 +33,7 @@ impl Table {
             Vec::from_iter(sides.iter().flat_map(|side| side.steps.iter().map(move |&step| (side, step))));
         steps.sort_by_key(|(_, step)| step.rate);
         let has_rates = steps.iter().any(|(_, step)| step.rate != steps[0].1.rate);
-        let limited = Vec::from_iter(steps.iter().flat_map(|(side, step)| side.question.percentiles(step)));
+        let limited = Vec::from_iter(steps.iter().flat_map(|(side, step)| side.context.percentiles(step)));
         let deciding = limited.iter().copied().reduce(f64::max).unwrap_or(99.0);
         let mut percentiles = [50.0, 99.0, deciding].to_vec();
         percentiles.sort_by(f64::total_cmp);
@@ -55,8 +55,8 @@ impl Table {
             row.extend([
                 cell("clocks", step.uncertainty_seconds().map(|seconds| format!("± {}", latency(seconds)))),
                 cell("catching up", CatchUp::of(step).map(|catch_up| catch_up.to_string())),
-                cell("verdict", Some(verdict_cell(step, side.question))),
-                cell("a month", cost_cell(step, side.question)),
+                cell("verdict", Some(verdict_cell(step, side.context))),
+                cell("a month", cost_cell(step, side.context)),
             ]);
             row
         };
@@ -79,9 +79,9 @@ fn percentile_cell(step: &StepReport, percentile: f64) -> String {
         .map_or("-".to_owned(), |seconds| format!("{}{}", if is_rough { "~" } else { "" }, latency(seconds)))
 }
 
-fn verdict_cell(step: &StepReport, question: &Question) -> String {
+fn verdict_cell(step: &StepReport, context: &RunContext) -> String {
     let word: &str = match step.verdict.outcome {
-        Outcome::Sustained if !question.limits(step).is_empty() => question.decision(step).into(),
+        Outcome::Sustained if !context.limits(step).is_empty() => context.decision(step).into(),
         outcome => outcome.into(),
     };
     match (step.producer.interrupted, step.verdict.harness_bound) {
@@ -92,16 +92,16 @@ fn verdict_cell(step: &StepReport, question: &Question) -> String {
 }
 
 /// A rate that isn't sustained has no steady state, and so no cost.
-fn cost_cell(step: &StepReport, question: &Question) -> Option<String> {
+fn cost_cell(step: &StepReport, context: &RunContext) -> Option<String> {
     if step.verdict.outcome != Outcome::Sustained {
         return None;
     }
     if !step.has_store() {
-        let estimate = question.kafka_estimate(step).map(|cost| cost.usd_per_month());
+        let estimate = context.kafka_estimate(step).map(|cost| cost.usd_per_month());
         return estimate
             .map(|usd| format!("{} + machines (estimate)", dollars(usd)))
-            .or(question.broker_usd.map(dollars));
+            .or(context.broker_usd.map(dollars));
     }
     let usd = dollars(step.total_usd());
-    Some(if question.is_billed { usd } else { format!("{usd} at {} prices", question.price_list()) })
+    Some(if context.is_billed { usd } else { format!("{usd} at {} prices", context.price_list()) })
 }

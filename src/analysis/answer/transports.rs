@@ -14,36 +14,36 @@ impl Answer {
         let common =
             Vec::from_iter(store.steps.iter().filter_map(|&step| Some((step, kafka.at(step.rate)?))));
         let &(step, other) = common.iter().rfind(|(step, _)| Some(step.rate) <= limit).or(common.first())?;
-        let (question, name) = (store.question, store.question.name(step));
-        let decision = Some(store.decision(store.deciding()?)).filter(|_| !question.objective.is_empty());
+        let (context, name) = (store.context, store.context.name(step));
+        let decision = Some(store.decision(store.deciding()?)).filter(|_| !context.objective.is_empty());
         let mut answer = Self {
             decision,
             headline: headline(decision, &format!("{}; {}", store.verdict()?, beside(store, kafka))),
             figures: KeyFigure::by_side(&[(store, step), (kafka, other)], true),
-            measured: measured(&[(step, question), (other, kafka.question)]),
+            measured: measured(&[(step, context), (other, kafka.context)]),
             ..Self::about(store, step, failed, "")
         };
         // Kafka's estimate goes by its own bytes.
         answer.findings.retain(|finding| !matches!(finding.kind, Kind::Costs(_) | Kind::Assumptions(_)));
         answer.findings.extend(kafka.findings(other, failed_by_kafka));
-        let costs = Costs::new(step, question, ("Kafka", other, kafka.question));
+        let costs = Costs::new(step, context, ("Kafka", other, kafka.context));
         if costs.as_ref().is_some_and(Costs::is_surely_dearer) {
             answer.headline += " Kafka costs less.";
         }
         answer.add(costs.map(Kind::Costs));
-        answer.add(kafka.question.kafka.as_ref().map(|kafka| Kind::Durability {
+        answer.add(kafka.context.kafka.as_ref().map(|kafka| Kind::Durability {
             heading: if kafka.is_durable { "durability" } else { "durability differs" },
             store: name,
             kafka: kafka.durability.clone(),
         }));
-        if question.compresses != kafka.question.compresses {
-            answer.add([Kind::OneSideCompresses(if question.compresses { name } else { "Kafka" })]);
+        if context.compresses != kafka.context.compresses {
+            answer.add([Kind::OneSideCompresses(if context.compresses { name } else { "Kafka" })]);
         }
         answer.add(met.is_none().then_some(Kind::TryTune));
         answer.add(decision.is_none().then_some(Kind::NoObjective));
         answer.add([Kind::Figures {
             rate: step.rate.grouped(),
-            interval: interval_name(question.commit_interval()),
+            interval: interval_name(context.commit_interval()),
         }]);
         Some(answer)
     }
@@ -52,8 +52,8 @@ impl Answer {
 /// How far Kafka passes, as a clause that follows the store's verdict.
 fn beside(store: &Side, kafka: &Side) -> String {
     let [met, failed] = kafka.met();
-    let is_open = failed.is_some_and(|step| kafka.question.is_held_back(step));
-    let is_judged = met.or(failed).is_some_and(|step| !kafka.question.limits(step).is_empty());
+    let is_open = failed.is_some_and(|step| kafka.context.is_held_back(step));
+    let is_judged = met.or(failed).is_some_and(|step| !kafka.context.limits(step).is_empty());
     let rates = |side: &Side| side.met().map(|step| step.map(|step| step.rate));
     let is_undecided = met.or(failed).is_some_and(|step| kafka.decision(step) == Decision::Undecided);
     let so_far = if is_undecided { ", so far" } else { "" };
@@ -75,15 +75,15 @@ fn beside(store: &Side, kafka: &Side) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::analysis::Question;
+    use crate::analysis::RunContext;
     use crate::analysis::fixtures::{costing, nothing_measured, paused};
     use crate::model::result::{Outcome, StepReport, TransportKind};
 
-    fn compared(store: &[StepReport], kafka: &[StepReport], question: &Question) -> Answer {
+    fn compared(store: &[StepReport], kafka: &[StepReport], context: &RunContext) -> Answer {
         let [store, kafka] = [store, kafka].map(|steps| Side {
-            name: Some(question.label(&steps[0]).to_owned()),
+            name: Some(context.label(&steps[0]).to_owned()),
             steps: steps.iter().collect(),
-            question,
+            context,
         });
         Answer::of_transports(&store, &kafka).unwrap()
     }
@@ -111,7 +111,8 @@ mod tests {
                 "meets lost = 0 at 1,000 messages/s, but not at 2,000; Kafka misses the objective.",
             ),
         ] {
-            let question = &Question { objective: Vec::from_iter(objective.parse()), ..Question::default() };
+            let context =
+                &RunContext { objective: Vec::from_iter(objective.parse()), ..RunContext::default() };
             let steps = [TransportKind::Delta, TransportKind::Kafka].map(|transport| {
                 [1, 2].map(|k| {
                     let mut step = nothing_measured();
@@ -122,7 +123,7 @@ mod tests {
                     step
                 })
             });
-            assert_eq!(compared(&steps[0], &steps[1], question).headline, format!("The store {headline}"));
+            assert_eq!(compared(&steps[0], &steps[1], context).headline, format!("The store {headline}"));
         }
     }
 
@@ -149,13 +150,13 @@ mod tests {
             ("p99<1s", 1_022.0, None, true, "so does Kafka.", "Kafka: cost a month, estimated: $"),
             ("p99<280ms", 100.0, None, false, "so does Kafka, so far.", "Undecided: MinIO so far meets"),
         ] {
-            let question = &Question {
+            let context = &RunContext {
                 objective: vec![limit.parse().unwrap()],
                 broker_usd,
                 is_billed: true,
-                ..Question::default()
+                ..RunContext::default()
             };
-            let answer = compared(&[costing(usd)], std::slice::from_ref(&kafka), question);
+            let answer = compared(&[costing(usd)], std::slice::from_ref(&kafka), context);
             assert!(answer.headline.contains("MinIO ") && answer.headline.ends_with(end), "{answer}");
             assert_eq!(answer.is_dearer(), is_dearer, "{answer}");
             for words in [words, "MinIO: stored: ", "Measured on MinIO and on Kafka, in runs of 30 s."] {
@@ -186,13 +187,13 @@ mod tests {
                 ("lost=0", Outcome::Degrading, "; this run doesn't show what Kafka does."),
                 ("lost=0", Outcome::Sustained, "Kafka meets the objective up to 1."),
             ] {
-                let question =
-                    &Question { objective: Vec::from_iter(objective.parse()), ..Question::default() };
+                let context =
+                    &RunContext { objective: Vec::from_iter(objective.parse()), ..RunContext::default() };
                 let (mut s3, mut kafka) = (nothing_measured(), nothing_measured());
                 (s3.verdict.outcome, kafka.verdict.outcome) = (Outcome::Degrading, outcome);
                 (kafka.verdict, kafka.kafka_limits) = (limits.mark(kafka.verdict), limits);
                 assert_eq!(kafka.verdict.harness_bound, limits.throttled_ms == 0);
-                let answer = compared(&[s3], &[kafka], question);
+                let answer = compared(&[s3], &[kafka], context);
                 assert!(answer.headline.contains(headline), "{answer}");
                 assert!(answer.sentences().caveats.concat().contains(cause), "{answer}");
             }
@@ -217,9 +218,10 @@ mod tests {
                 throttled_ms,
                 throttled_total_ms: 20 * throttled_ms,
             };
-            let question = &Question { objective: vec![objective.parse().unwrap()], ..Question::default() };
-            assert_eq!(question.is_excused(&step), excuses, "{objective}");
-            let answer = Answer::from_steps(&[&step], question);
+            let context =
+                &RunContext { objective: vec![objective.parse().unwrap()], ..RunContext::default() };
+            assert_eq!(context.is_excused(&step), excuses, "{objective}");
+            let answer = Answer::from_steps(&[&step], context);
             assert_eq!(answer.mark(), if excuses { '?' } else { '✗' }, "{answer}");
             assert!(answer.to_string().contains(&step.kafka_limits.in_words().unwrap()), "{answer}");
         }
@@ -231,7 +233,7 @@ mod tests {
             paused(20_000, 8.0, 200),
             StepReport { transport: TransportKind::Kafka, ..paused(20_000, 0.5, 5) },
         ];
-        let text = compared(&steps[..1], &steps[1..], &Question::default()).to_string();
+        let text = compared(&steps[..1], &steps[1..], &RunContext::default()).to_string();
         for figure in [
             "store: catching up: 2.5× (the producers' rate, after a pause of 12 s)",
             "Kafka: catching up: at least 40× (the producers' rate; a pause of 12 s is too short to reach full speed)",

@@ -18,7 +18,7 @@ fn p99_us(sweep: &Sweep) -> Option<u64> {
 }
 
 fn candidates(sweeps: &[Sweep]) -> impl Iterator<Item = &Sweep> {
-    sweeps.iter().filter(|sweep| sweep.question.is_met(sweep.first()))
+    sweeps.iter().filter(|sweep| sweep.context.is_met(sweep.first()))
 }
 
 /// The cheapest commit interval that is sustained and meets the objective.
@@ -45,21 +45,21 @@ impl Answer {
             None => Self::of_failed_tuning(sweeps)?,
         };
         for (sweep, side) in sweeps.iter().zip(sides) {
-            let dominated = dominating(sweeps, sweep).map(|by| Kind::DominatedBy(by.question.commits_name()));
+            let dominated = dominating(sweeps, sweep).map(|by| Kind::DominatedBy(by.context.commits_name()));
             answer.findings.extend(dominated.map(|kind| Finding::new(side.name.clone(), kind)));
-            answer.findings.extend(doubt(side.name.clone(), sweep.first(), side.question, false));
+            answer.findings.extend(doubt(side.name.clone(), sweep.first(), side.context, false));
         }
         Some(answer)
     }
 
     fn of_cheapest(sweeps: &[Sweep], best: &Sweep) -> Self {
-        let (step, question, side) = (best.first(), &best.question, best.side(None));
-        let name = |sweep: &Sweep| sweep.question.commits_name();
+        let (step, context, side) = (best.first(), &best.context, best.side(None));
+        let name = |sweep: &Sweep| sweep.context.commits_name();
         // With several producers, a bench may turn it on by default.
         let is_plain =
-            !question.has_group_commit() && sweeps.iter().any(|other| other.question.has_group_commit());
+            !context.has_group_commit() && sweeps.iter().any(|other| other.context.has_group_commit());
         let plain = if is_plain { " without group commit" } else { "" };
-        let choice = match question.commit_interval() {
+        let choice = match context.commit_interval() {
             CommitInterval::Ms(_) => format!("commit every {}{plain}", name(best)),
             CommitInterval::Auto => "use --commit-interval auto".to_owned(),
         };
@@ -69,25 +69,25 @@ impl Answer {
         answer.findings.retain(|finding| !matches!(finding.kind, Kind::Saving(_) | Kind::Blame(_)));
         let is_tried =
             |saving: &Saving| matches!(saving.change, Change::LongerInterval { .. } | Change::GroupCommit);
-        answer.add(question.savings(step).into_iter().find(|saving| !is_tried(saving)).map(Kind::Saving));
-        let mut longer = candidates(sweeps).filter(|sweep| sweep.question.interval_ms > question.interval_ms);
+        answer.add(context.savings(step).into_iter().find(|saving| !is_tried(saving)).map(Kind::Saving));
+        let mut longer = candidates(sweeps).filter(|sweep| sweep.context.interval_ms > context.interval_ms);
         if let Some(short) = longer.find(|sweep| !sweep.first().has_steady_state()) {
             answer.decision = Some(Decision::Undecided);
             answer.headline = headline(answer.decision, &verdict);
             answer.add([Kind::MayBeCheaper(name(short))]);
         }
-        let percentile = question.percentiles(step).pop().unwrap_or(99.0);
+        let percentile = context.percentiles(step).pop().unwrap_or(99.0);
         for other in sweeps.iter().filter(|other| other.name != best.name) {
             if differ_by_noise(step, other.first(), percentile) {
                 answer.add([Kind::Noise(percentile, name(best), name(other))]);
             }
             if expense(other.first()) < expense(step)
-                && question.decision(other.first()) == Decision::Undecided
+                && context.decision(other.first()) == Decision::Undecided
             {
                 answer.add([Kind::CheaperUndecided(name(other))]);
             }
         }
-        if question.objective.is_empty() {
+        if context.objective.is_empty() {
             answer.decision = answer.decision.filter(|&decision| decision != Decision::Met);
             answer.add([Kind::NoObjective]);
         }
@@ -97,7 +97,7 @@ impl Answer {
     fn of_failed_tuning(sweeps: &[Sweep]) -> Option<Self> {
         let sustained = sweeps.iter().filter(|sweep| sweep.first().verdict.outcome == Outcome::Sustained);
         let shown = sustained.min_by_key(|sweep| p99_us(sweep).unwrap_or(u64::MAX)).or(sweeps.last())?;
-        let (step, side, interval) = (shown.first(), shown.side(None), shown.question.commits_name());
+        let (step, side, interval) = (shown.first(), shown.side(None), shown.context.commits_name());
         let verdict = format!("no commit interval will do: with {interval}, {}", side.claim(step));
         let mut answer = Self::about(&side, step, Some(step), &verdict);
         answer.add([Kind::Figures { rate: step.rate.grouped(), interval }]);

@@ -10,14 +10,14 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::auto::Looks;
+use super::auto::StoppingRule;
 use super::deadlines::{IdleTimeout, Ticks};
 use super::problem::Problem;
-use super::roles::{Roles, Running};
+use super::roles::{RoleProcess, Roles};
 use super::{BenchError, Config, Console, Files, unless_stopped};
-use crate::analysis::Question;
+use crate::analysis::RunContext;
 use crate::analysis::timeline::WholeTimeline;
-use crate::launch::{Launcher, Said, Worker};
+use crate::launch::{Launcher, Worker, WorkerEvent};
 use crate::model::config::ConsumerFiles;
 use crate::model::events::Event;
 use crate::model::result::StepReport;
@@ -25,7 +25,7 @@ use crate::model::role::{Kind, Paths, Role, ready_timeout};
 use crate::model::units::Rate;
 use crate::roles::Timeout;
 use s3mq_clock::Anchor;
-use state::Heard;
+use state::StepState;
 
 /// One rate of a sweep.
 pub(super) struct Step<'a> {
@@ -80,8 +80,8 @@ impl Step<'_> {
         let anchor = Anchor::now();
         unless_stopped(self.stop, self.launcher.begin_rate(&anchor)).await?;
         let meter = self.launcher.load_meter();
-        let heard = self.run_roles(&anchor, &first_versions).await?;
-        let fleet = match heard.is_interrupted {
+        let state = self.run_roles(&anchor, &first_versions).await?;
+        let fleet = match state.is_interrupted {
             true => timeout(COLLECT_GRACE, self.launcher.end_rate())
                 .await
                 .ok()
@@ -90,7 +90,7 @@ impl Step<'_> {
             false => unless_stopped(self.stop, self.launcher.end_rate()).await?,
         };
         let nobody = || self.failed("producer", "ended without a result".to_owned());
-        let (mut step, timeline) = self.report(heard, &anchor, fleet).ok_or_else(nobody)?;
+        let (mut step, timeline) = self.report(state, &anchor, fleet).ok_or_else(nobody)?;
         if step.producer.interrupted && step.consumer.latency.is_none() {
             return Err(BenchError::Interrupted);
         }
@@ -103,7 +103,7 @@ impl Step<'_> {
         &mut self,
         anchor: &Anchor,
         first_versions: &[Option<u64>],
-    ) -> Result<Heard, BenchError> {
+    ) -> Result<StepState, BenchError> {
         let run = &self.config.info.run;
         let roles = |kind, count| {
             (1..=count).map(|number| self.role(kind, number, anchor, first_versions)).collect::<Vec<_>>()
@@ -112,16 +112,16 @@ impl Step<'_> {
         let consumers = roles(Kind::Consumer, run.all_consumers());
         self.console.step_started(self.rate, self.rate.messages_in(run.seconds_to_stream));
 
-        let mut heard = Heard::new(run, self.rate);
-        let watched = match self.start_all(&consumers, &mut heard.roles) {
-            Ok(()) => self.watch(&mut heard, anchor, &producers).await,
+        let mut state = StepState::new(run, self.rate);
+        let watched = match self.start_all(&consumers, &mut state.roles) {
+            Ok(()) => self.watch(&mut state, anchor, &producers).await,
             Err(error) => Err(error),
         };
         if let Err(error) = watched {
-            heard.roles.end().await;
+            state.roles.end().await;
             return Err(error);
         }
-        Ok(heard)
+        Ok(state)
     }
 
     fn role(&self, kind: Kind, number: u16, anchor: &Anchor, first_versions: &[Option<u64>]) -> Role {
@@ -147,7 +147,7 @@ impl Step<'_> {
 
     fn start_all(&self, new: &[Role], roles: &mut Roles) -> Result<(), BenchError> {
         for role in new {
-            roles.0.push(Running::new(self.start(role)?, role));
+            roles.0.push(RoleProcess::new(self.start(role)?, role));
         }
         Ok(())
     }
@@ -167,25 +167,26 @@ impl Step<'_> {
     /// that miss the drain deadline.
     async fn watch(
         &mut self,
-        heard: &mut Heard,
+        state: &mut StepState,
         anchor: &Anchor,
         producers: &[Role],
     ) -> Result<(), BenchError> {
         let (mut ticks, limit) = (Ticks::begin(), idle_timeout(self.config));
         let info = &self.config.info;
-        let mut looks = info.until_decided.then(|| Looks::new(&Question::of(info).objective, self.rate));
-        while !heard.roles.have_ended() {
-            let drain_ends = heard.roles.drain_ends();
-            let (index, said) = tokio::select! {
+        let mut stopping_rule =
+            info.until_decided.then(|| StoppingRule::new(&RunContext::of(info).objective, self.rate));
+        while !state.roles.have_ended() {
+            let drain_ends = state.roles.drain_ends();
+            let (index, event) = tokio::select! {
                 // Events, and ticks that extend the deadlines after a pause of the bench, go before expired deadlines.
                 biased;
                 () = self.stop.cancelled() => {
-                    heard.longest_pause = ticks.longest_pause;
-                    return self.cut_short(heard, anchor).await.ok_or(BenchError::Interrupted);
+                    state.longest_pause = ticks.longest_pause;
+                    return self.cut_short(state, anchor).await.ok_or(BenchError::Interrupted);
                 }
-                said = heard.roles.next() => said,
+                event = state.roles.next() => event,
                 late = ticks.next() => {
-                    for process in heard.roles.running() {
+                    for process in state.roles.running() {
                         if let Some(drain) = &mut process.drain {
                             drain.put_off(late);
                         }
@@ -197,44 +198,49 @@ impl Step<'_> {
                             return Err(self.failed(&process.name, problem));
                         }
                     }
-                    self.end_if_decided(&mut looks, heard, anchor).await;
+                    self.end_if_decided(&mut stopping_rule, state, anchor).await;
                     continue;
                 }
                 () = sleep_until(drain_ends.unwrap_or_else(Instant::now)), if drain_ends.is_some() => {
-                    self.end_those_behind(&mut heard.roles)?;
+                    self.end_those_behind(&mut state.roles)?;
                     continue;
                 }
             };
-            let process = &mut heard.roles.0[index];
+            let process = &mut state.roles.0[index];
             process.idle.reset();
-            let taken = match said {
-                Ok(Said::Event(Event::Ready)) => {
+            let taken = match event {
+                Ok(WorkerEvent::Event(Event::Ready)) => {
                     process.is_ready = true;
                     process.idle = IdleTimeout::new(limit);
-                    if heard.roles.0.iter().all(|process| process.is_ready) {
-                        self.go_on(heard, anchor, producers).await?;
+                    if state.roles.0.iter().all(|process| process.is_ready) {
+                        self.go_on(state, anchor, producers).await?;
                     }
                     Ok(())
                 }
-                Ok(Said::Event(event)) => heard.event(index, event),
-                Ok(Said::Ended(status)) => process.ended(status),
+                Ok(WorkerEvent::Event(event)) => state.event(index, event),
+                Ok(WorkerEvent::Ended(status)) => process.ended(status),
                 Err(error) => Err(format!("failed: {error}").into()),
             };
-            taken.map_err(|problem| self.failed(&heard.roles.0[index].name, problem))?;
-            self.begin_drain(&mut heard.roles);
+            taken.map_err(|problem| self.failed(&state.roles.0[index].name, problem))?;
+            self.begin_drain(&mut state.roles);
             let interval_seconds = self.config.info.run.timeline.interval_seconds.as_f64();
-            self.console.step_progress(heard.roles.received(), heard.timeline.last(), interval_seconds);
+            self.console.step_progress(state.roles.received(), state.timeline.last(), interval_seconds);
         }
         // After a pause, all remaining events may have come before the tick that shows it.
         let _ = timeout(Duration::from_millis(1), ticks.next()).await;
-        heard.longest_pause = ticks.longest_pause;
+        state.longest_pause = ticks.longest_pause;
         Ok(())
     }
 
     /// Called when all processes that were started are ready. The first time, these are the consumers, and the producers
     /// are started. The second time, all producers are sent the same start time of the schedule.
-    async fn go_on(&self, heard: &mut Heard, anchor: &Anchor, producers: &[Role]) -> Result<(), BenchError> {
-        let roles = &mut heard.roles;
+    async fn go_on(
+        &self,
+        state: &mut StepState,
+        anchor: &Anchor,
+        producers: &[Role],
+    ) -> Result<(), BenchError> {
+        let roles = &mut state.roles;
         if roles.of(Kind::Producer).next().is_none() {
             return self.start_all(producers, roles);
         }
@@ -247,23 +253,30 @@ impl Step<'_> {
         for process in roles.running().filter(|process| process.kind == Kind::Producer) {
             process.worker.start_at(start_us).await;
         }
-        heard.start_us = Some(anchor.since_us(start_us));
+        state.start_us = Some(anchor.since_us(start_us));
         Ok(())
     }
 
-    /// Once the `looks` find the rate decided, ends the schedule with the first commit interval that all producers can
+    /// Once the `stopping_rule` find the rate decided, ends the schedule with the first commit interval that all producers can
     /// still be told of.
-    async fn end_if_decided(&self, looks: &mut Option<Looks>, heard: &mut Heard, anchor: &Anchor) {
-        let (Some(seconds), run) = (heard.seconds(anchor), &self.config.info.run) else { return };
-        if looks
-            .take_if(|looks| looks.is_decided(seconds, &heard.timeline.sections, || heard.trend(run)))
+    async fn end_if_decided(
+        &self,
+        stopping_rule: &mut Option<StoppingRule>,
+        state: &mut StepState,
+        anchor: &Anchor,
+    ) {
+        let (Some(seconds), run) = (state.seconds(anchor), &self.config.info.run) else { return };
+        if stopping_rule
+            .take_if(|stopping_rule| {
+                stopping_rule.is_decided(seconds, &state.timeline.sections, || state.trend(run))
+            })
             .is_none()
         {
             return;
         }
         let interval = run.commit.interval().as_secs_f64();
         let told = (seconds + self.launcher.start_lead().as_secs_f64()).ceil() + 1.0;
-        self.end_schedule(&mut heard.roles, (told / interval).ceil() * interval).await;
+        self.end_schedule(&mut state.roles, (told / interval).ceil() * interval).await;
     }
 
     /// Has the producers end their schedule so many `seconds` after its start.
@@ -276,21 +289,21 @@ impl Step<'_> {
 
     /// Ends an interrupted rate within seconds, as if it had been that short, so that the messages under way count too.
     /// `None` if nothing was measured yet, or a process gives no account.
-    async fn cut_short(&self, heard: &mut Heard, anchor: &Anchor) -> Option<()> {
+    async fn cut_short(&self, state: &mut StepState, anchor: &Anchor) -> Option<()> {
         let (run, lead) = (&self.config.info.run, self.launcher.start_lead());
-        let seconds = heard.seconds(anchor).filter(|&seconds| seconds > run.warmup_seconds.unwrap_or(0.0))?;
-        heard.is_interrupted = true;
+        let seconds = state.seconds(anchor).filter(|&seconds| seconds > run.warmup_seconds.unwrap_or(0.0))?;
+        state.is_interrupted = true;
         let interval = run.commit.interval().min(LAST_INTERVAL).as_secs_f64();
         let end = ((seconds + lead.as_secs_f64()) / interval).ceil() * interval;
-        self.end_schedule(&mut heard.roles, end).await;
+        self.end_schedule(&mut state.roles, end).await;
         let [commit, receive, account] = LAST_WAITS.map(|wait| wait + lead);
         let left = Duration::try_from_secs_f64(end - seconds).unwrap_or_default();
-        heard.listen(left + commit, Roles::have_sent).await?;
-        heard.roles.ask_to_end(Kind::Producer);
-        heard.listen(receive, Roles::have_ended).await?;
-        heard.roles.ask_to_end(Kind::Consumer);
-        heard.listen(account, Roles::have_ended).await?;
-        heard.roles.have_ended().then_some(())
+        state.listen(left + commit, Roles::have_sent).await?;
+        state.roles.ask_to_end(Kind::Producer);
+        state.listen(receive, Roles::have_ended).await?;
+        state.roles.ask_to_end(Kind::Consumer);
+        state.listen(account, Roles::have_ended).await?;
+        state.roles.have_ended().then_some(())
     }
 
     /// Starts the drain timeout of each consumer once the last producer has ended.

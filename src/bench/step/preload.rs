@@ -4,7 +4,7 @@ use super::{Step, idle_timeout, was_idle};
 use crate::bench::BenchError;
 use crate::bench::deadlines::{IdleTimeout, Ticks};
 use crate::bench::problem::{ended_early, failure};
-use crate::launch::{Said, Worker};
+use crate::launch::{Worker, WorkerEvent};
 use crate::model::events::Event;
 use crate::model::role::Kind;
 use s3mq_clock::Anchor;
@@ -31,22 +31,26 @@ impl Step<'_> {
         let limit = idle_timeout(self.config);
         let (mut ticks, mut idle) = (Ticks::begin(), IdleTimeout::new(limit));
         let problem = loop {
-            let said = tokio::select! {
+            let event = tokio::select! {
                 biased;
                 () = self.stop.cancelled() => return Err(BenchError::Interrupted),
-                said = child.next() => said.map_err(|error| self.failed("preload", format!("failed: {error}")))?,
+                event = child.next() => event.map_err(|error| self.failed("preload", format!("failed: {error}")))?,
                 _ = ticks.next() => if idle.tick() { break was_idle(limit).into() } else { continue },
             };
             idle.reset();
-            match said {
-                Said::Event(Event::Failed { error, exit_code, .. }) => break failure(&error, exit_code),
-                Said::Event(Event::Progress { messages, .. }) => self.console.preload_progress(messages),
-                Said::Event(Event::Preloaded { last_version, checkpoints, seconds }) => {
+            match event {
+                WorkerEvent::Event(Event::Failed { error, exit_code, .. }) => {
+                    break failure(&error, exit_code);
+                }
+                WorkerEvent::Event(Event::Progress { messages, .. }) => {
+                    self.console.preload_progress(messages)
+                }
+                WorkerEvent::Event(Event::Preloaded { last_version, checkpoints, seconds }) => {
                     self.console.preload_ended(last_version, checkpoints, seconds);
                     return Ok(last_version);
                 }
-                Said::Event(_) => {}
-                Said::Ended(status) => break ended_early(status),
+                WorkerEvent::Event(_) => {}
+                WorkerEvent::Ended(status) => break ended_early(status),
             }
         };
         Err(self.failed("preload", problem))

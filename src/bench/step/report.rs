@@ -1,7 +1,7 @@
 //! Makes the result of a rate from what its processes have reported.
 
 use super::Step;
-use super::state::Heard;
+use super::state::StepState;
 use crate::analysis::Deployment;
 use crate::analysis::cost::steady_cost;
 use crate::analysis::timeline::WholeTimeline;
@@ -18,14 +18,15 @@ use s3mq_clock::Anchor;
 impl Step<'_> {
     pub(super) fn report(
         &self,
-        heard: Heard,
+        state: StepState,
         anchor: &Anchor,
         fleet: Option<FleetReport>,
     ) -> Option<(StepReport, WholeTimeline)> {
         let (rate, info) = (self.rate, &self.config.info);
-        let (run, trend) = (&info.run, heard.trend(&info.run));
-        let Heard { roles, timeline, marks, retention, kafka_limits, longest_pause, is_interrupted, .. } =
-            heard;
+        let (run, trend) = (&info.run, state.trend(&info.run));
+        let StepState {
+            roles, timeline, marks, retention, kafka_limits, longest_pause, is_interrupted, ..
+        } = state;
         let (lost_leases, loads) = (roles.lost_leases(), roles.loads());
         let (mut producers, mut consumers) = roles.accounts();
         let mut producer = whole::producer(&mut producers)?;

@@ -6,8 +6,8 @@ use tokio::time::timeout;
 
 use crate::analysis::timeline::Timeline;
 use crate::bench::problem::{Problem, failure};
-use crate::bench::roles::{Account, Roles};
-use crate::launch::Said;
+use crate::bench::roles::{FinalReport, Roles};
+use crate::launch::WorkerEvent;
 use crate::measure::{Lateness, Sections, Trend};
 use crate::model::config::RunArgs;
 use crate::model::events::{Event, MaintenanceRound, Mark};
@@ -17,7 +17,7 @@ use crate::model::workload::Arrival;
 use s3mq_clock::Anchor;
 
 /// The processes of a rate and what they have reported so far.
-pub(super) struct Heard {
+pub(super) struct StepState {
     pub(super) roles: Roles,
     /// The start of the schedule, in microseconds since the anchor.
     pub(super) start_us: Option<i64>,
@@ -30,14 +30,14 @@ pub(super) struct Heard {
     pub(super) is_interrupted: bool,
 }
 
-impl Heard {
+impl StepState {
     pub(super) fn new(run: &RunArgs, rate: Rate) -> Self {
         // At a low rate, not every interval has a commit. Several consumers' copies of a message would hide that.
         let spacing = run.commit.interval().max(Duration::from_secs_f64(rate.per_second().recip()));
         let timeline = Timeline::new(
             run.timeline.interval_seconds.as_duration(),
             run.percentiles.percentiles.clone(),
-            (1..=run.all_consumers()).map(|number| run.seat_of(number)),
+            (1..=run.all_consumers()).map(|number| run.assignment_of(number)),
             Sections::new(spacing, run.arrival.arrival == Arrival::Burst),
         );
         Self {
@@ -62,8 +62,8 @@ impl Heard {
         let listening = async {
             while !done(&self.roles) {
                 match self.roles.next().await {
-                    (index, Ok(Said::Event(event))) => self.event(index, event).ok()?,
-                    (index, Ok(Said::Ended(status))) => self.roles.0[index].ended(status).ok()?,
+                    (index, Ok(WorkerEvent::Event(event))) => self.event(index, event).ok()?,
+                    (index, Ok(WorkerEvent::Ended(status))) => self.roles.0[index].ended(status).ok()?,
                     (_, Err(_)) => return None,
                 }
             }
@@ -97,10 +97,10 @@ impl Heard {
                 process.unanswered =
                     Duration::try_from_secs_f64(unanswered_seconds).unwrap_or(process.unanswered);
             }
-            Event::Produced(account) => process.account = Some(Account::Produced(account)),
-            Event::Consumed(account) => process.account = Some(Account::Consumed(account)),
+            Event::Produced(account) => process.account = Some(FinalReport::Produced(account)),
+            Event::Consumed(account) => process.account = Some(FinalReport::Consumed(account)),
             Event::LostLease { loss, consumed } => {
-                (process.lost_lease, process.account) = (Some(loss), Some(Account::Consumed(consumed)));
+                (process.lost_lease, process.account) = (Some(loss), Some(FinalReport::Consumed(consumed)));
             }
             Event::Failed { .. } if is_replaced => {}
             Event::Failed { error, exit_code, .. } => return Err(failure(&error, exit_code)),

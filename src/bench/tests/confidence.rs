@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use statrs::distribution::{ContinuousCDF, Normal};
 
 use crate::analysis::Assertion;
-use crate::bench::auto::Looks;
+use crate::bench::auto::StoppingRule;
 use crate::measure::{Bounds, CONFIDENCE, Commit, Latencies, Lateness, Sections, Trend};
 use crate::model::config::MAX_UNTIL_DECIDED;
 use crate::model::units::Rate;
@@ -228,10 +228,10 @@ fn the_interval_of_p99_holds_the_truth() {
 
 /// Runs until the looks end it. Returns whether the result says that `limit` is met, if it says so, and after how long.
 fn run_until_decided(mut run: Run, limit: &Assertion) -> (Option<bool>, u64) {
-    let mut looks = Looks::new(std::slice::from_ref(limit), rate());
+    let mut stopping_rule = StoppingRule::new(std::slice::from_ref(limit), rate());
     while run.step() {
         let trend = || Lateness::trend(std::slice::from_ref(&run.lateness), WARMUP_SECONDS);
-        if looks.is_decided(run.second as f64, &run.sections, trend) {
+        if stopping_rule.is_decided(run.second as f64, &run.sections, trend) {
             run.pipeline.arrivals.end_after((run.second + 2) * RATE as u64);
             break;
         }

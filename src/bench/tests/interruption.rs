@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::*;
-use crate::analysis::{RateResult, Study, rates_in};
+use crate::analysis::{RateResult, ResultSet, rates_in};
 use crate::compat::formats::upgrade;
 
 /// Runs 1,000 messages a second for a minute, of which 6 s are the warm-up, and interrupts that after so many `seconds`.
@@ -37,7 +37,7 @@ fn the_figures_so_far_are_those_of_a_shorter_rate_and_stay_partial() {
     for (flags, copies) in [("", 1), ("--producers 3 --consumers 2", 2)] {
         let directory = tempfile::tempdir().unwrap();
         interrupt(directory.path(), flags, 20.1, Actor::play);
-        let study = Study::read(&[directory.path().to_owned()], upgrade).unwrap();
+        let study = ResultSet::read(&[directory.path().to_owned()], upgrade).unwrap();
         let step = study.sweeps[0].first();
         assert!(study.is_partial && step.verdict.outcome == Outcome::Sustained, "{:?}", step.verdict);
         // Producers that commit together start up to an interval later.
@@ -61,7 +61,7 @@ fn a_process_that_gives_no_account_keeps_nobody_waiting() {
         actor.play(memory).await;
         std::future::pending().await
     });
-    assert!(Study::read(&[directory.path().to_owned()], upgrade).is_err());
+    assert!(ResultSet::read(&[directory.path().to_owned()], upgrade).is_err());
 }
 
 #[test]
@@ -79,8 +79,10 @@ fn the_results_of_an_earlier_bench_stay_and_are_not_mixed_with_the_partial_ones(
         interrupt(&path, "", seconds, Actor::play);
         assert!(read() == before);
         let paths = [path.clone()];
-        let (stored, own) =
-            (Study::read(&paths, upgrade).unwrap(), Study::of_command(&path, &paths, upgrade, true).unwrap());
+        let (stored, own) = (
+            ResultSet::read(&paths, upgrade).unwrap(),
+            ResultSet::of_command(&path, &paths, upgrade, true).unwrap(),
+        );
         assert_eq!((stored.is_partial, stored.sweeps[0].rates.len()), (false, 2));
         assert_eq!(own.is_partial && own.sweeps[0].rates.len() == 1, has_figures);
     }

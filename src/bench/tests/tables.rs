@@ -8,7 +8,7 @@ use s3mq_server::{Faults, Server};
 use serde_json::Value;
 
 use super::*;
-use crate::analysis::{Question, Saving};
+use crate::analysis::{RunContext, Saving};
 use crate::model::units::Seconds;
 use crate::transport::delta::{Table, Tables};
 
@@ -57,7 +57,7 @@ impl Bench {
         Finished {
             result: file["result"].clone(),
             summary: output::summary_json(&self.info, &steps[0]).into(),
-            savings: Question::of(&self.info).savings(&steps[0]),
+            savings: RunContext::of(&self.info).savings(&steps[0]),
             text: everything(&self.info, &steps),
         }
     }

@@ -14,14 +14,14 @@ const BUCKET: &str = "s3mq";
 const OVERHEAD_BYTES: u64 = 5;
 
 /// The latency model and the faults of the embedded store.
-pub(super) struct Injected {
+pub(super) struct InjectedBehavior {
     pub(super) model: Option<Model>,
     pub(super) faults: Option<Faults>,
 }
 
 impl SetupArgs {
     /// Reads the latency model and the faults. Refuses flags of the embedded store if another store is used.
-    pub(super) fn injected(&self) -> Result<Injected, Failure> {
+    pub(super) fn injected(&self) -> Result<InjectedBehavior, Failure> {
         let embedded_only = |flag: &str, is_given: bool, hint: &str| match self.storage.backend() {
             BackendArg::Minio | BackendArg::S3 if is_given => {
                 Err(Failure::usage(format!("{flag} goes with --s3-backend embedded{hint}")))
@@ -34,12 +34,12 @@ impl SetupArgs {
         let faults = self.faults.faults()?;
         let hint = "; `s3mq serve --proxy` puts faults before another store";
         embedded_only(self.faults.flag(), faults.is_some(), hint)?;
-        Ok(Injected { model, faults })
+        Ok(InjectedBehavior { model, faults })
     }
 
     /// Starts the server.
-    pub(super) async fn embedded_server(&self, injected: Injected) -> Result<Server, Failure> {
-        let Injected { model, faults } = injected;
+    pub(super) async fn embedded_server(&self, injected: InjectedBehavior) -> Result<Server, Failure> {
+        let InjectedBehavior { model, faults } = injected;
         let data_dir = self.data_dir.clone();
         let config =
             s3mq_server::Config { data_dir, model, faults, ..s3mq_server::Config::in_memory(BUCKET) };

@@ -10,7 +10,7 @@ use crate::model::units::{Rate, Seconds};
 
 /// Whether rates run until they are decided. A command has it before its [`SetupArgs`], which take the value away.
 #[derive(Debug)]
-pub(in crate::cli) struct Length {
+pub(in crate::cli) struct DurationArg {
     pub(in crate::cli) is_auto: bool,
     /// Whether nobody has chosen a duration.
     pub(in crate::cli) is_default: bool,
@@ -24,7 +24,7 @@ fn parse(text: &str) -> Result<Seconds, String> {
     if is_auto(text) { Ok(MAX_UNTIL_DECIDED) } else { text.parse() }
 }
 
-impl Length {
+impl DurationArg {
     /// Has `--duration` take `auto`.
     pub(in crate::cli) fn option(option: Arg) -> Arg {
         let help =
@@ -56,7 +56,7 @@ impl Length {
 }
 
 /// It has no option of its own.
-impl Args for Length {
+impl Args for DurationArg {
     fn augment_args(command: Command) -> Command {
         command
     }
@@ -66,7 +66,7 @@ impl Args for Length {
     }
 }
 
-impl FromArgMatches for Length {
+impl FromArgMatches for DurationArg {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let mut given = matches.get_raw("seconds_to_stream").into_iter().flatten();
         Ok(Self {

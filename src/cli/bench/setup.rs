@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use clap::Args as ClapArgs;
 
-use super::embedded::Injected;
+use super::embedded::InjectedBehavior;
 use super::prices::PriceArgs;
 use crate::bench::now;
 use crate::cli::faults::FaultArgs;
@@ -108,7 +108,7 @@ pub(in crate::cli) struct Setup {
     pub(in crate::cli) args: SetupArgs,
     /// The description of the run for the results. [`Setup::start`] adds that of the store.
     pub(in crate::cli) info: RunInfo,
-    pub(super) injected: Injected,
+    pub(super) injected: InjectedBehavior,
     pub(super) prices: PriceFile,
 }
 

@@ -3,10 +3,10 @@
 use rustix::process::{Resource, getrlimit};
 use tokio_util::sync::CancellationToken;
 
-use super::embedded::Injected;
+use super::embedded::InjectedBehavior;
 use super::setup::{Setup, SetupArgs, price, traits_of};
 use crate::analysis::Assertion;
-use crate::bench::{Config, Console, Earlier, Rig, Side};
+use crate::bench::{Config, Console, PreviousResults, Session, Side};
 use crate::cli::VERSION;
 use crate::cli::storage::connect;
 use crate::cli::stored_results::report_command;
@@ -30,7 +30,7 @@ use s3mq_server::Server;
 
 impl Setup {
     /// Fails if the embedded store would not have enough memory for `rates`.
-    pub(in crate::cli) async fn start(self, rates: &[Rate]) -> Result<Rig, Failure> {
+    pub(in crate::cli) async fn start(self, rates: &[Rate]) -> Result<Session, Failure> {
         let Self { args, info, injected, prices } = self;
         let (cluster, remote) = (args.transport.cluster()?, args.remote_store(rates)?);
         let output_dir = &args.output.output_dir;
@@ -81,13 +81,13 @@ impl Setup {
             }
             None => Box::new(Local { store, verbose: args.verbose }),
         };
-        Ok(Rig {
+        Ok(Session {
             sides,
             launcher,
             upgrade,
             has_results: false,
             directories: Vec::new(),
-            earlier: Earlier::default(),
+            earlier: PreviousResults::default(),
             given: (args.run, args.poll),
             output_dir: args.output.output_dir,
             stop,
@@ -116,7 +116,7 @@ impl SetupArgs {
     async fn delta(
         &self,
         remote: Option<storage::Config>,
-        injected: Injected,
+        injected: InjectedBehavior,
         prices: &PriceFile,
         mut config: Config,
         stop: &CancellationToken,

@@ -133,13 +133,13 @@ fn max_ahead_us(ours: &[Probe], theirs: &[Probe]) -> Option<i64> {
 
 /// One comparison of a worker's clock with the leader's.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Reading {
+pub(super) struct ClockSync {
     pub(super) bounds: Bounds,
     beacon: Beacon,
     reads: Vec<Probe>,
 }
 
-impl Reading {
+impl ClockSync {
     /// `None` if no offset explains what was read.
     pub(super) fn of(beacon: Beacon, writes: &[Probe], mut reads: Vec<Probe>) -> Option<Self> {
         if beacon.is_listed {
@@ -184,8 +184,8 @@ mod tests {
         probes.iter().map(|&(place, sent_us, answered_us)| Probe { place, sent_us, answered_us }).collect()
     }
 
-    fn reading(reads: &[(u64, i64, i64)]) -> Option<Reading> {
-        Reading::of(Beacon::default(), &probes(&[(0, 0, 20), (2, 20, 40), (4, 40, 60)]), probes(reads))
+    fn reading(reads: &[(u64, i64, i64)]) -> Option<ClockSync> {
+        ClockSync::of(Beacon::default(), &probes(&[(0, 0, 20), (2, 20, 40), (4, 40, 60)]), probes(reads))
     }
 
     #[test]
@@ -197,7 +197,7 @@ mod tests {
         assert_eq!(ahead.max_error_us(&right, 900), 108);
         assert_eq!(
             ahead.max_error_us(
-                &Reading { beacon: Beacon { id: Uuid::max(), is_listed: false }, ..right },
+                &ClockSync { beacon: Beacon { id: Uuid::max(), is_listed: false }, ..right },
                 1_000
             ),
             28

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::run::{FLEET, MANIFEST, Run};
-use super::{HEARTBEAT, POLL, Pulse, pause, silent};
+use super::{HEARTBEAT, HeartbeatMonitor, POLL, pause, silent};
 use crate::exit::Failure;
 use crate::model::fleet::{Host, Side};
 use crate::output::console::warn;
@@ -54,7 +54,7 @@ enum Phase {
 
 /// A worker's offer. It replaces that of an earlier process with the same name.
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct Hello {
+pub(crate) struct Registration {
     /// Every build must be able to read this field.
     build: String,
     pub(super) id: Uuid,
@@ -68,7 +68,7 @@ pub(crate) struct Hello {
 struct Offer {
     e_tag: Option<String>,
     /// `None` if it is refused.
-    hello: Option<Hello>,
+    hello: Option<Registration>,
     /// The latest roll call that its worker has answered, or that came before the hello.
     answered: u64,
     /// When the last listing without this hello was sent. A recent hello is as good as an answer.
@@ -85,7 +85,7 @@ fn own_name() -> String {
     format!("{}-{}", host.replace(|character| !is_plain(character), "-"), std::process::id())
 }
 
-impl Hello {
+impl Registration {
     pub(crate) fn new(build: &str, name: Option<String>, only: Option<Side>) -> Self {
         let host = Host {
             name: name.unwrap_or_else(own_name),
@@ -135,7 +135,7 @@ impl Hello {
                 self.build
             )));
         }
-        let (mut pulse, mut answered) = (Pulse::default(), 0);
+        let (mut pulse, mut answered) = (HeartbeatMonitor::default(), 0);
         let problem = loop {
             let Some(Manifest { leader, beat, call, phase, .. }) = run.read(MANIFEST).await? else {
                 break format!("{run} was deleted; choose another --run");
@@ -224,7 +224,7 @@ impl Claim {
     }
 
     /// Waits for `count` workers that are alive, and admits them.
-    pub(super) async fn gather(&self, count: usize, timeout: Duration) -> Result<Vec<Hello>, Failure> {
+    pub(super) async fn gather(&self, count: usize, timeout: Duration) -> Result<Vec<Registration>, Failure> {
         let (began, mut offers, mut call, mut polls) = (Instant::now(), BTreeMap::new(), 0, 0);
         let mut listed = began;
         loop {
@@ -300,7 +300,7 @@ impl Claim {
     }
 
     /// The hello of this name; `None` if it is refused.
-    fn accept(&self, name: &str, hello: Value) -> Result<Option<Hello>, Failure> {
+    fn accept(&self, name: &str, hello: Value) -> Result<Option<Registration>, Failure> {
         if hello["build"] != self.manifest.borrow().build {
             let (name, build) = (name.trim_end_matches(".json"), build_of(&hello));
             warn(&format!("worker {name} is refused: it is s3mq {build}; use one build on all hosts"));
@@ -324,7 +324,7 @@ impl Claim {
 }
 
 /// Chooses `count` workers that can both produce and consume, or says what the run has instead.
-fn choose(mut hellos: Vec<&Hello>, count: usize) -> Result<Vec<Hello>, String> {
+fn choose(mut hellos: Vec<&Registration>, count: usize) -> Result<Vec<Registration>, String> {
     if hellos.len() < count {
         let names: Vec<_> = hellos.iter().map(|hello| hello.host.name.as_str()).collect();
         let names = if names.is_empty() { String::new() } else { format!(" ({})", names.join(", ")) };
@@ -381,7 +381,7 @@ pub(super) async fn is_over(run: &Run) -> bool {
 
 /// Watches the manifest of a run that hasn't ended, and fails if it changes.
 pub(super) async fn refuse_live(run: &Run) -> Result<(), Failure> {
-    let (mut first, mut pulse) = (None, Pulse::default());
+    let (mut first, mut pulse) = (None, HeartbeatMonitor::default());
     while let Some(body) = run.get(MANIFEST).await? {
         let manifest: Value = serde_json::from_slice(&body).unwrap_or_default();
         if manifest["phase"] == "ended" || pulse.has_stopped(0) {

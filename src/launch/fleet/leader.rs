@@ -10,7 +10,7 @@ use futures::future::{join_all, try_join_all};
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio_util::sync::CancellationToken;
 
-use super::clocks::{self, Beacon, Probe, Reading};
+use super::clocks::{self, Beacon, ClockSync, Probe};
 use super::join::Claim;
 use super::member::Member;
 use super::protocol::{FILES, Order, files_of};
@@ -47,7 +47,7 @@ pub(crate) struct Leader {
 #[derive(Clone, Default)]
 struct Share {
     roles: Vec<Role>,
-    before: Reading,
+    before: ClockSync,
     /// What its times are corrected by.
     offset_us: i64,
 }
@@ -143,13 +143,13 @@ impl Leader {
     }
 
     /// Compares the clock of each of `members` with the rate's.
-    async fn read_clocks(&self, members: &[&Member]) -> Result<Vec<Reading>, Failure> {
+    async fn read_clocks(&self, members: &[&Member]) -> Result<Vec<ClockSync>, Failure> {
         let group = members.len().div_ceil(clocks::beacons(members.len()).max(1)).max(1);
         let pause = clocks::read_pause(members.len());
         Ok(try_join_all(members.chunks(group).map(|group| self.read_beacon(group, pause))).await?.concat())
     }
 
-    async fn read_beacon(&self, group: &[&Member], pause: Duration) -> Result<Vec<Reading>, Failure> {
+    async fn read_beacon(&self, group: &[&Member], pause: Duration) -> Result<Vec<ClockSync>, Failure> {
         let (anchor, mut stale) = (locked(&self.anchor).clone(), "");
         // A write that timed out may land after later ones.
         for _ in 0..3 {
@@ -159,7 +159,7 @@ impl Leader {
             );
             let (writes, reads) = clocks::write_during(&self.run, beacon, &anchor, reading).await?;
             let readings: Vec<_> =
-                reads.into_iter().map_while(|reads| Reading::of(beacon, &writes, reads)).collect();
+                reads.into_iter().map_while(|reads| ClockSync::of(beacon, &writes, reads)).collect();
             let Some(member) = group.get(readings.len()) else { return Ok(readings) };
             stale = &member.hello.host.name;
         }
@@ -219,7 +219,7 @@ impl Launcher for Leader {
         // NTP is more exact than these bounds, so clocks that may all be right are left alone.
         let agree =
             readings.iter().all(|reading| (reading.bounds.min_us..=reading.bounds.max_us).contains(&0));
-        let share = |before: Reading| Share {
+        let share = |before: ClockSync| Share {
             roles: Vec::new(),
             offset_us: if agree { 0 } else { before.middle_us() },
             before,
@@ -272,7 +272,7 @@ impl Launcher for Leader {
 
 /// The worst error of the correction between the hosts of a producer and of a consumer of its table, before or after the
 /// rate. Clocks that drift steadily have no worse one in between.
-fn uncertainty_us(shares: &[Share], after: &[Reading]) -> u64 {
+fn uncertainty_us(shares: &[Share], after: &[ClockSync]) -> u64 {
     let hosts_and_tables = |kind| -> Vec<_> {
         let roles = shares
             .iter()

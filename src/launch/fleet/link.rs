@@ -16,11 +16,11 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::run::Run;
-use super::{HEARTBEAT, POLL, Pulse, locked, pause, silent};
+use super::{HEARTBEAT, HeartbeatMonitor, POLL, locked, pause, silent};
 use crate::exit::Failure;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
-struct Letter {
+struct Envelope {
     beat: u64,
     /// How many messages of the other host were received.
     received: usize,
@@ -32,7 +32,7 @@ struct Letter {
 /// The sending half of a link.
 #[derive(Default)]
 pub(super) struct Outbox {
-    letter: Mutex<Letter>,
+    letter: Mutex<Envelope>,
     urgent: Notify,
     /// The beat of the last letter that was written.
     written: watch::Sender<u64>,
@@ -120,9 +120,9 @@ async fn read<T: DeserializeOwned>(
     outbox: &Outbox,
     deliver: &mpsc::UnboundedSender<Result<T, Failure>>,
 ) -> Result<Infallible, Failure> {
-    let mut pulse = Pulse::default();
+    let mut pulse = HeartbeatMonitor::default();
     loop {
-        let theirs: Letter = promptly(run, || run.poll(name)).await?.unwrap_or_default();
+        let theirs: Envelope = promptly(run, || run.poll(name)).await?.unwrap_or_default();
         if pulse.has_stopped(theirs.beat) {
             return Err(Failure::runtime(silent(peer)));
         }
@@ -135,7 +135,7 @@ async fn read<T: DeserializeOwned>(
     }
 }
 
-impl Letter {
+impl Envelope {
     /// Drops the messages that `theirs` acknowledges, and returns its new ones; `None` if there is a gap.
     fn take_in(&mut self, theirs: Self) -> Option<Vec<Box<RawValue>>> {
         while self.first < theirs.received && self.messages.pop_front().is_some() {

@@ -11,15 +11,15 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use super::link::{self, Inbox, Outbox};
-use super::protocol::{Answer, Cue, Order, Report, RoleId, orders_of, reports_of};
-use super::{GRACE, Hello, Run, locked};
+use super::protocol::{Answer, Order, Report, RoleId, WorkerCommand, orders_of, reports_of};
+use super::{GRACE, Registration, Run, locked};
 use crate::exit::Failure;
-use crate::launch::{Said, Worker};
+use crate::launch::{Worker, WorkerEvent};
 use crate::model::events::Event;
 use crate::model::role::Role;
 
 pub(super) struct Member {
-    pub(super) hello: Hello,
+    pub(super) hello: Registration,
     outbox: Arc<Outbox>,
     routes: Arc<Mutex<Routes>>,
     answers: tokio::sync::Mutex<mpsc::UnboundedReceiver<Answer>>,
@@ -30,13 +30,13 @@ pub(super) struct Member {
 #[derive(Default)]
 struct Routes {
     last_id: RoleId,
-    running: HashMap<RoleId, mpsc::UnboundedSender<io::Result<Said>>>,
+    running: HashMap<RoleId, mpsc::UnboundedSender<io::Result<WorkerEvent>>>,
     /// Why the worker is gone.
     lost: Option<String>,
 }
 
 impl Member {
-    pub(super) fn new(run: &Run, hello: Hello) -> Self {
+    pub(super) fn new(run: &Run, hello: Registration) -> Self {
         let name = format!("worker {}", hello.host.name);
         let (outbox, inbox) = link::open(run, name.clone(), orders_of(hello.id), reports_of(hello.id));
         let (routes, (answer, answers)) = (Arc::default(), mpsc::unbounded_channel());
@@ -88,12 +88,12 @@ async fn route(
                     *error = format!("on {name}: {error}");
                 }
                 if let Some(role) = locked(&routes).running.get(&id) {
-                    let _ = role.send(Ok(Said::Event(*event)));
+                    let _ = role.send(Ok(WorkerEvent::Event(*event)));
                 }
             }
             Ok(Report::Ended(id, status)) => {
                 let said = match status.map(ExitStatus::from_raw) {
-                    Ok(status) if status.code().is_some() => Ok(Said::Ended(status)),
+                    Ok(status) if status.code().is_some() => Ok(WorkerEvent::Ended(status)),
                     Ok(status) => Err(format!("on {name}: it was killed ({status})")),
                     Err(problem) => Err(format!("on {name}: {problem}")),
                 };
@@ -116,29 +116,29 @@ async fn route(
 struct Remote {
     id: RoleId,
     outbox: Arc<Outbox>,
-    said: mpsc::UnboundedReceiver<io::Result<Said>>,
+    said: mpsc::UnboundedReceiver<io::Result<WorkerEvent>>,
 }
 
 #[async_trait]
 impl Worker for Remote {
-    async fn next(&mut self) -> io::Result<Said> {
+    async fn next(&mut self) -> io::Result<WorkerEvent> {
         self.said.recv().await.unwrap_or_else(|| Err(io::Error::other("it has ended")))
     }
 
     async fn start_at(&mut self, start_us: i64) {
-        self.outbox.send(&Order::Tell(self.id, Cue::StartAt(start_us)));
+        self.outbox.send(&Order::Tell(self.id, WorkerCommand::StartAt(start_us)));
     }
 
     async fn end_after(&mut self, messages: u64) {
-        self.outbox.send(&Order::Tell(self.id, Cue::EndAfter(messages)));
+        self.outbox.send(&Order::Tell(self.id, WorkerCommand::EndAfter(messages)));
     }
 
     fn ask_to_end(&mut self) {
-        self.outbox.send(&Order::Tell(self.id, Cue::AskToEnd));
+        self.outbox.send(&Order::Tell(self.id, WorkerCommand::AskToEnd));
     }
 
     async fn end(mut self: Box<Self>) {
-        self.outbox.send(&Order::Tell(self.id, Cue::End));
+        self.outbox.send(&Order::Tell(self.id, WorkerCommand::End));
         let _ = tokio::time::timeout(GRACE, async { while self.said.recv().await.is_some() {} }).await;
     }
 }

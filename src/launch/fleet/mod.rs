@@ -19,7 +19,7 @@ mod worker;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-pub(crate) use join::Hello;
+pub(crate) use join::Registration;
 pub(crate) use leader::Leader;
 pub(crate) use results::download;
 pub(crate) use run::{Run, clean, is_run};
@@ -44,12 +44,12 @@ async fn pause(mean: Duration) {
 
 /// Watches another host's heartbeat. Counts polls, so that an outage of the store or a pause of this host isn't silence.
 #[derive(Default)]
-struct Pulse {
+struct HeartbeatMonitor {
     beat: u64,
     polls: u32,
 }
 
-impl Pulse {
+impl HeartbeatMonitor {
     /// Takes the beat that a poll has read.
     fn has_stopped(&mut self, beat: u64) -> bool {
         *self = Self { beat, polls: if beat == self.beat { self.polls + 1 } else { 0 } };

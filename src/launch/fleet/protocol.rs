@@ -31,7 +31,7 @@ pub(super) enum Order {
         offset_us: i64,
         has_raw_output: bool,
     },
-    Tell(RoleId, Cue),
+    Tell(RoleId, WorkerCommand),
     /// Store the files of the consumers. Is answered.
     SendFiles,
     Leave,
@@ -40,7 +40,7 @@ pub(super) enum Order {
 /// The methods of [`Worker`](crate::launch::Worker).
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Cue {
+pub(super) enum WorkerCommand {
     StartAt(i64),
     EndAfter(u64),
     AskToEnd,

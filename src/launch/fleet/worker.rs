@@ -15,11 +15,11 @@ use tokio_util::sync::CancellationToken;
 use super::clocks::{self, Probe};
 use super::join::is_over;
 use super::link::{self, Inbox, Outbox};
-use super::protocol::{Answer, Cue, Order, Report, RoleId, files_of, orders_of, reports_of};
+use super::protocol::{Answer, Order, Report, RoleId, WorkerCommand, files_of, orders_of, reports_of};
 use super::run::{PAYLOAD, unwritable};
-use super::{GRACE, Hello, Run};
+use super::{GRACE, Registration, Run};
 use crate::exit::{Failure, interrupted};
-use crate::launch::{Launcher, Said, Worker};
+use crate::launch::{Launcher, Worker, WorkerEvent};
 use crate::model::config::ConsumerFiles;
 use crate::model::events::{Event, Requests};
 use crate::model::role::{Kind, Paths, Role};
@@ -29,7 +29,7 @@ use s3mq_clock::Anchor;
 /// Joins a run, and works until its leader ends it. `clock` is this host's.
 pub(crate) async fn work(
     run: &Run,
-    hello: &Hello,
+    hello: &Registration,
     launcher: &dyn Launcher,
     clock: Anchor,
     join_timeout: Duration,
@@ -80,7 +80,7 @@ struct Session<'a> {
     clock: Anchor,
     directory: &'a Path,
     outbox: Arc<Outbox>,
-    cues: HashMap<RoleId, mpsc::UnboundedSender<Cue>>,
+    cues: HashMap<RoleId, mpsc::UnboundedSender<WorkerCommand>>,
     roles: JoinSet<()>,
     /// The files that the leader has yet to get.
     files: Vec<(String, PathBuf)>,
@@ -175,7 +175,7 @@ async fn relay(
     id: RoleId,
     role: &mut dyn Worker,
     anchor: &Anchor,
-    mut cues: mpsc::UnboundedReceiver<Cue>,
+    mut cues: mpsc::UnboundedReceiver<WorkerCommand>,
     outbox: &Outbox,
 ) -> Result<i32, String> {
     // To the role, the correction looks like a step of its wall clock.
@@ -184,19 +184,19 @@ async fn relay(
         tokio::select! {
             cue = cues.recv() => match cue {
                 // The delay would count as latency of the first messages.
-                Some(Cue::StartAt(start_us)) if anchor.now_us() > start_us => {
+                Some(WorkerCommand::StartAt(start_us)) if anchor.now_us() > start_us => {
                     let late_ms = (anchor.now_us() - start_us) / 1_000;
                     return Err(format!("it got its start time {late_ms} ms too late; is the host or the store overloaded?"));
                 }
-                Some(Cue::StartAt(start_us)) => role.start_at(start_us).await,
-                Some(Cue::EndAfter(messages)) => role.end_after(messages).await,
-                Some(Cue::AskToEnd) => role.ask_to_end(),
-                Some(Cue::End) | None => return Err("it was ended".to_owned()),
+                Some(WorkerCommand::StartAt(start_us)) => role.start_at(start_us).await,
+                Some(WorkerCommand::EndAfter(messages)) => role.end_after(messages).await,
+                Some(WorkerCommand::AskToEnd) => role.ask_to_end(),
+                Some(WorkerCommand::End) | None => return Err("it was ended".to_owned()),
             },
             said = role.next() => match said.map_err(|error| error.to_string())? {
-                Said::Ended(status) => return Ok(status.into_raw()),
-                Said::Event(Event::Ready) => outbox.send(&Report::Event(id, Box::new(Event::Ready))),
-                Said::Event(mut event) => {
+                WorkerEvent::Ended(status) => return Ok(status.into_raw()),
+                WorkerEvent::Event(Event::Ready) => outbox.send(&Report::Event(id, Box::new(Event::Ready))),
+                WorkerEvent::Event(mut event) => {
                     match &mut event {
                         Event::Produced(produced) => produced.summary.wall_clock_step_us -= correction_us,
                         Event::Consumed(consumed) => consumed.summary.wall_clock_step_us -= correction_us,

@@ -160,14 +160,14 @@ mod tests {
 
     #[test]
     fn padding_that_compression_flatters_draws_a_warning() {
-        for (flags, is_flattered) in [
+        for (flags, is_warned) in [
             ("--message-size 1000 --data-compression zstd", true),
             ("--message-size 1000 --data-compression zstd --payload random", false),
             ("--message-size 1000 --data-compression zstd --compression-ratio 4", false),
             ("--message-size 1000 --data-encoding prefix", false),
             ("--data-compression lz4", false),
         ] {
-            assert_eq!(info_of(flags).message.repetition_warning(None).is_some(), is_flattered, "{flags}");
+            assert_eq!(info_of(flags).message.repetition_warning(None).is_some(), is_warned, "{flags}");
         }
     }
 }

@@ -18,7 +18,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::measure::Percentiles;
-use crate::model::groups::Seat;
+use crate::model::groups::Assignment;
 use crate::model::result::TransportKind;
 use crate::model::units::{Seconds, count, parse_ms, parse_seconds_or_none};
 use crate::model::workload::{Arrival, KeyDistribution, Keys, PartitionBy};
@@ -155,9 +155,9 @@ impl RunArgs {
     }
 
     /// The table and the group of the consumer with this number. Consumers are numbered group by group.
-    pub(crate) fn seat_of(&self, consumer: u16) -> Seat {
+    pub(crate) fn assignment_of(&self, consumer: u16) -> Assignment {
         let group = (consumer - 1) / (self.members() * self.processes.tables);
-        Seat { table: self.processes.table_of(consumer), group: group.into() }
+        Assignment { table: self.processes.table_of(consumer), group: group.into() }
     }
 
     /// Checks that the producers can be divided among the tables, and that there aren't too many processes.

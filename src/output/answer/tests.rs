@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use super::*;
 use crate::analysis::plan::Plan;
-use crate::analysis::{Comparison, Found, Kind, Question, RateResult, RunSet, Study, Sweep};
+use crate::analysis::{Comparison, Found, Kind, RateResult, ResultSet, RunContext, RunSet, Sweep};
 use crate::compat::formats::upgrade;
 use crate::measure::Stage;
 use crate::model::config::{CommitInterval, defaults};
@@ -17,12 +17,12 @@ use crate::output::markdown;
 use crate::system::machine::MachineLoad;
 use s3mq_queue::WaitReason;
 
-fn stored(directories: &[&str]) -> Study {
+fn stored(directories: &[&str]) -> ResultSet {
     let path = |directory| PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(directory);
-    Study::read(&Vec::from_iter(directories.iter().map(path)), upgrade).unwrap()
+    ResultSet::read(&Vec::from_iter(directories.iter().map(path)), upgrade).unwrap()
 }
 
-fn reference() -> Study {
+fn reference() -> ResultSet {
     stored(&["benchmark-results/reference"])
 }
 
@@ -30,8 +30,8 @@ fn reference() -> Study {
 fn changed(sweep: &Sweep, name: &str, change: impl Fn(&mut RateResult)) -> Sweep {
     let mut rates = sweep.rates.clone();
     rates.iter_mut().for_each(change);
-    let question = Question::of(&rates[0].run);
-    Sweep { name: name.to_owned(), set: name.to_owned(), colour: 0, rates, question, notes: Vec::new() }
+    let context = RunContext::of(&rates[0].run);
+    Sweep { name: name.to_owned(), set: name.to_owned(), colour: 0, rates, context, notes: Vec::new() }
 }
 
 /// Returns the answer in one line.
@@ -136,7 +136,7 @@ fn every_kind_of_answer_is_short_whatever_went_wrong() {
                 (Kind::SideBySide, paths.map(|name| sweep(store, name, 100)).into()),
             ] {
                 let is_of_store = sweeps[0].first().has_store();
-                let study = Study { kind, sweeps, is_partial: troubles.len() > 2 };
+                let study = ResultSet { kind, sweeps, is_partial: troubles.len() > 2 };
                 let text = within_limits(&study.answer().unwrap()).to_lowercase();
                 assert_eq!(text.contains("partial"), study.is_partial, "{text}");
                 // A lossy rate is no longer degrading.
@@ -167,7 +167,7 @@ fn a_comparison_and_a_plan_have_a_short_answer() {
     let sweeps = Vec::from_iter((0..10).map(|run| changed(&reference.sweeps[0], &run.to_string(), |_| ())));
     let [before, after] = [&sweeps[..5], &sweeps[5..]].map(RunSet::of_sweeps);
     let kind = Kind::Comparison(Comparison::of(&before, &after, &[]).unwrap());
-    within_limits(&Study { kind, sweeps, is_partial: false }.answer().unwrap());
+    within_limits(&ResultSet { kind, sweeps, is_partial: false }.answer().unwrap());
 
     let rates = ["100", "6000"].map(|rate| rate.parse().unwrap());
     let plan =
@@ -193,7 +193,7 @@ fn a_miss_on_an_overloaded_machine_says_so() {
                 overload(rate);
             }
         });
-        let study = Study { kind: Kind::Sweep, sweeps: vec![sweep], is_partial: false };
+        let study = ResultSet { kind: Kind::Sweep, sweeps: vec![sweep], is_partial: false };
         let text = within_limits(&study.answer().unwrap());
         assert_eq!(text.contains("Other programs overloaded this machine"), is_said, "{text}");
         // The commit interval takes its time on any machine.
@@ -214,7 +214,8 @@ fn an_overloaded_machine_leaves_the_blame_of_a_stage_to_the_report() {
             }
         });
         sweep.rates.truncate(1);
-        let answer = Study { kind: Kind::Sweep, sweeps: vec![sweep], is_partial: false }.answer().unwrap();
+        let answer =
+            ResultSet { kind: Kind::Sweep, sweeps: vec![sweep], is_partial: false }.answer().unwrap();
         let Sentences { remarks, further, .. } = answer.sentences();
         let blames =
             [remarks, further].map(|said| said.concat().contains("fetching the data file takes 900 ms"));
@@ -230,7 +231,7 @@ fn waiting_for_messages_is_no_remark() {
             summary.activity.waited_seconds.insert(reason, 9.0);
             rate.result.consumer.subscription = Some(summary);
         });
-        let study = Study { kind: Kind::Sweep, sweeps: vec![sweep], is_partial: false };
+        let study = ResultSet { kind: Kind::Sweep, sweeps: vec![sweep], is_partial: false };
         let answer = study.answer().unwrap();
         assert_eq!(within_limits(&answer).contains("of the waiting"), is_remark, "{answer}");
         assert!(markdown::of_study(&study, &answer).contains("100 % of the waiting"));

@@ -52,7 +52,7 @@ impl<'a> Curves<'a> {
             }
         }
         let limited =
-            sweeps.iter().flat_map(|sweep| &sweep.question.objective).filter_map(Assertion::percentile);
+            sweeps.iter().flat_map(|sweep| &sweep.context.objective).filter_map(Assertion::percentile);
         let has_p99 = curves.iter().flat_map(|curve| &curve.points).any(|point| point.0 == 99.0);
         let percentile = limited.reduce(f64::max).unwrap_or(if has_p99 { 99.0 } else { 50.0 });
         Ok(Self { sweeps, percentile, curves })
@@ -74,7 +74,7 @@ impl<'a> Curves<'a> {
     /// The floor of the same.
     pub(super) fn floor_ms(&self, sweep: usize, rate: Rate, percentile: f64) -> Option<f64> {
         let sweep = &self.sweeps[sweep];
-        Some(sweep.question.floor_seconds(sweep.step(rate)?, percentile)? * 1e3)
+        Some(sweep.context.floor_seconds(sweep.step(rate)?, percentile)? * 1e3)
     }
 
     /// The charts that suit results of any kind, with an answer about `rate`.
@@ -131,14 +131,14 @@ impl<'a> Curves<'a> {
         let usd = |sweep: &Sweep, rate| match sweep.step(rate)? {
             step if step.verdict.outcome != Outcome::Sustained => None,
             step if step.has_store() => Some(step.total_usd()),
-            step => Some(sweep.question.kafka_estimate(step)?.usd_per_month()),
+            step => Some(sweep.context.kafka_estimate(step)?.usd_per_month()),
         };
         // A price that was given is a rule.
         let priced =
-            sweeps.iter().filter(|sweep| sweep.first().has_store() || sweep.question.broker_usd.is_none());
+            sweeps.iter().filter(|sweep| sweep.first().has_store() || sweep.context.broker_usd.is_none());
         let lines = priced.map(|sweep| Line {
             name: match sweep.first().has_store() {
-                true => sweep.name_of(sweeps, &format!("on {}", sweep.question.prices)),
+                true => sweep.name_of(sweeps, &format!("on {}", sweep.context.prices)),
                 false => sweep.name_of(sweeps, "estimated, without machines"),
             },
             values: rates.iter().map(|&rate| usd(sweep, rate)).collect(),
@@ -219,7 +219,7 @@ pub(super) fn latency_rules(sweeps: &[Sweep], rate: Option<Rate>) -> Vec<Rule> {
 pub(super) fn cost_rules(sweeps: &[Sweep], rate: Option<Rate>) -> Vec<Rule> {
     let mut rules = objective_rules(sweeps, rate, Assertion::max_usd);
     let name = if sweeps.iter().all(|sweep| sweep.first().has_store()) { "the broker" } else { "Kafka" };
-    if let Some(at) = sweeps.iter().find_map(|sweep| sweep.question.broker_usd) {
+    if let Some(at) = sweeps.iter().find_map(|sweep| sweep.context.broker_usd) {
         match rules.iter_mut().find(|rule| rule.at == at) {
             Some(same) => same.name += &format!(", as {name}"),
             None => rules.push(Rule {
@@ -234,7 +234,7 @@ pub(super) fn cost_rules(sweeps: &[Sweep], rate: Option<Rate>) -> Vec<Rule> {
 
 fn objective_rules(sweeps: &[Sweep], rate: Option<Rate>, limit: fn(&Assertion) -> Option<f64>) -> Vec<Rule> {
     let mut rules = Vec::new();
-    for one in sweeps.iter().flat_map(|sweep| &sweep.question.objective).filter(|one| one.applies_to(rate)) {
+    for one in sweeps.iter().flat_map(|sweep| &sweep.context.objective).filter(|one| one.applies_to(rate)) {
         let rule = limit(one).map(|at| Rule { name: format!("objective: {one:#}"), at, is_vertical: false });
         rules.extend(rule.filter(|rule| !rules.contains(rule)));
     }

@@ -4,11 +4,11 @@ use super::axis::{Scale, number};
 use super::chart::{Band, Chart, GREY, Line, Pin, PinKind, Place, Rule, colour};
 use super::charts::{Curves, SOURCE, all_rates, cost_rules, latency_rules, percentile_place};
 use super::timelines::{MAX_PLACES, over_time};
-use crate::analysis::{Answer, Decision, Kind, Study, Sweep, Traffic, cheapest, decision, interval_name};
+use crate::analysis::{Answer, Decision, Kind, ResultSet, Sweep, Traffic, cheapest, decision, interval_name};
 use crate::model::result::Outcome;
 use crate::model::units::Rate;
 
-pub(super) fn chart(study: &Study, answer: &Answer, curves: &Curves) -> Result<Chart, String> {
+pub(super) fn chart(study: &ResultSet, answer: &Answer, curves: &Curves) -> Result<Chart, String> {
     let sweeps = curves.sweeps;
     let is_steady = |sweep: &Sweep| {
         sweep.first().verdict.outcome == Outcome::Sustained
@@ -31,7 +31,7 @@ pub(super) fn chart(study: &Study, answer: &Answer, curves: &Curves) -> Result<C
 /// The pin of a rate in the sweep with this index, at its deciding percentile.
 fn pin(curves: &Curves, index: usize, rate: Rate, x: f64, is_chosen: bool, label: String) -> Option<Pin> {
     let (sweep, y) = (&curves.sweeps[index], curves.ms(index, rate, curves.percentile));
-    let kind = match decision(&sweep.question.objective, sweep.step(rate)?) {
+    let kind = match decision(&sweep.context.objective, sweep.step(rate)?) {
         Decision::Missed => PinKind::Failed,
         _ if y.is_none() => return None,
         Decision::Met if is_chosen => PinKind::Chosen,
@@ -75,15 +75,13 @@ fn trade_off(curves: &Curves, rate: Rate) -> Chart {
         step if is_priced => step.total_usd(),
         step => Traffic::of(step).load().requests(),
     };
-    let name = |index: usize| sweeps[index].question.commits_name();
+    let name = |index: usize| sweeps[index].context.commits_name();
     let mut order = Vec::from_iter(0..sweeps.len());
     order.sort_by(|&a, &b| x(a).total_cmp(&x(b)));
     let (mut lines, mut bands) = (Vec::new(), Vec::new());
     for (is_group, ending) in [(false, ""), (true, " with group commit")] {
         let own = || {
-            order
-                .iter()
-                .map(|&index| (sweeps[index].question.has_group_commit() == is_group).then_some(index))
+            order.iter().map(|&index| (sweeps[index].context.has_group_commit() == is_group).then_some(index))
         };
         if own().any(|index| index.is_some()) {
             let values = own().map(|index| curves.ms(index?, rate, percentile)).collect();
@@ -99,8 +97,8 @@ fn trade_off(curves: &Curves, rate: Rate) -> Chart {
     let is_best = |index: usize| cheapest(sweeps).is_some_and(|best| best.name == sweeps[index].name);
     // The two runs of an interval lie close together, so only the dearer one has a label.
     let label = |index: usize| {
-        let interval = sweeps[index].question.commit_interval();
-        let dearest = order.iter().rfind(|&&other| sweeps[other].question.commit_interval() == interval);
+        let interval = sweeps[index].context.commit_interval();
+        let dearest = order.iter().rfind(|&&other| sweeps[other].context.commit_interval() == interval);
         if dearest == Some(&index) { interval_name(interval) } else { String::new() }
     };
     let costs = cost_rules(sweeps, Some(rate)).into_iter().filter(|_| is_priced);

@@ -14,7 +14,7 @@ mod timelines;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use super::findings::{comparison_rows, details, made_with};
-use crate::analysis::{Answer, Kind, Production, Study};
+use crate::analysis::{Answer, Kind, Production, ResultSet};
 use charts::Curves;
 
 /// The usual name of a report.
@@ -29,7 +29,7 @@ const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 
 ///
 /// # Errors
 /// When a result file can't be read, on one line.
-pub(crate) fn page(study: &Study, answer: &Answer) -> Result<String, String> {
+pub(crate) fn page(study: &ResultSet, answer: &Answer) -> Result<String, String> {
     let sweeps = &study.sweeps;
     let curves = Curves::read(sweeps)?;
     let lead = lead::chart(study, answer, &curves)?;

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 
 use super::chart::{COLOURS, Chart};
-use crate::analysis::{Answer, Decision, Kind, Sentences, Study, Table};
+use crate::analysis::{Answer, Decision, Kind, ResultSet, Sentences, Table};
 
-pub(super) fn opening(study: &Study, answer: &Answer, sentences: &Sentences, chart: &Chart) -> Markup {
+pub(super) fn opening(study: &ResultSet, answer: &Answer, sentences: &Sentences, chart: &Chart) -> Markup {
     let kind = match study.kind {
         Kind::Sweep => "bench",
         Kind::Capacity(_) => "capacity",

@@ -41,7 +41,7 @@ fn row(name: &str, sweep: &Sweep, step: &StepReport) -> Markup {
         tr class={ "c" (colour(sweep)) } {
             th scope="row" { (name) }
             td { (number(sum_us / 1e3)) }
-            td { (sweep.question.mean_floor_us(step).map_or_else(String::new, |us| number(us / 1e3))) }
+            td { (sweep.context.mean_floor_us(step).map_or_else(String::new, |us| number(us / 1e3))) }
             @for stage in Stage::VARIANTS {
                 @match stages.iter().find(|summary| summary.stage == *stage) {
                     Some(summary) => (share(&number(summary.mean_us / 1e3), summary.mean_us / sum_us)),

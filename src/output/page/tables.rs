@@ -89,7 +89,7 @@ pub(super) fn requests(sweeps: &[Sweep]) -> Markup {
         let rows = || requests.iter().flat_map(|requests| &requests.rows);
         let attempts = |purpose| requests.iter().map(|requests| requests.attempts(purpose)).sum();
         let counts = PURPOSES.iter().map(|&(_, purpose)| attempts(purpose));
-        let throttled = match rate.lacks.throttled {
+        let throttled = match rate.missing.throttled {
             true => UNKNOWN.to_owned(),
             false => grouped(rows().map(|row| row.throttled).sum()),
         };
@@ -161,7 +161,7 @@ pub(super) fn titled(title: &str, rows: &[Row]) -> Markup {
 pub(super) fn configuration(sweeps: &[Sweep]) -> Markup {
     let shown = |rate: &RateResult| {
         let mut settings = rate.settings().by_name();
-        settings.extend(rate.lacks.settings.iter().map(|&name| (name.to_owned(), UNKNOWN.to_owned())));
+        settings.extend(rate.missing.settings.iter().map(|&name| (name.to_owned(), UNKNOWN.to_owned())));
         settings
     };
     let settings: Vec<_> = sweeps.iter().map(|sweep| shown(&sweep.rates[0])).collect();

@@ -5,7 +5,7 @@ use maud::{Markup, html};
 use super::axis::{Scale, number};
 use super::chart::{Chart, GREY, Line, Mark, Place, colour};
 use super::charts::all_rates;
-use crate::analysis::{Interval, Question, RateResult, Sweep};
+use crate::analysis::{Interval, RateResult, RunContext, Sweep};
 use crate::model::units::Rate;
 
 /// The approximate number of places in the timelines of all rates together. It keeps a page of a hundred rates small enough
@@ -96,7 +96,7 @@ pub(super) fn over_time(
         });
     }
     let marks = || match timelines {
-        [(index, found, intervals)] => marks_of(found, &sweeps[*index].question, intervals),
+        [(index, found, intervals)] => marks_of(found, &sweeps[*index].context, intervals),
         _ => Vec::new(),
     };
     let source = |file: &str| match width > interval_seconds * 1.5 {
@@ -152,9 +152,9 @@ fn highest_of(
 }
 
 /// The events of a rate: checkpoints, rounds of retention, and times in which nothing was received.
-fn marks_of(rate: &RateResult, question: &Question, intervals: &[Interval]) -> Vec<Mark> {
+fn marks_of(rate: &RateResult, context: &RunContext, intervals: &[Interval]) -> Vec<Mark> {
     // Gaps between deliveries are normal up to this length, in seconds.
-    let usual = (question.file_interval_seconds(&rate.result) * 3.0).max(1.0);
+    let usual = (context.file_interval_seconds(&rate.result) * 3.0).max(1.0);
     let mut marks = Vec::new();
     let mut nothing_since = None;
     for (index, interval) in intervals.iter().enumerate() {

@@ -43,7 +43,7 @@ pub(super) struct Cutter {
 }
 
 /// The queue takes no more batches. It returns the reason itself.
-pub(super) struct Gone;
+pub(super) struct QueueClosed;
 
 impl Cutter {
     /// Sets the hand-over time of the messages that are pushed from now on, in Unix microseconds.
@@ -54,7 +54,12 @@ impl Cutter {
 
     /// Adds the schedule's message `number`. Waits for the queue only if the batch is full.
     #[inline]
-    pub(super) fn push(&mut self, content: &mut Content, number: u64, due_us: i64) -> Result<(), Gone> {
+    pub(super) fn push(
+        &mut self,
+        content: &mut Content,
+        number: u64,
+        due_us: i64,
+    ) -> Result<(), QueueClosed> {
         match content {
             Content::Stamped(payload) => {
                 self.make_room(payload.message_bytes())?;
@@ -70,7 +75,7 @@ impl Cutter {
 
     /// Adds one of the user's messages. Not inlined, as that would slow down generated messages.
     #[inline(never)]
-    fn push_record(&mut self, record: &[u8], due_us: i64) -> Result<(), Gone> {
+    fn push_record(&mut self, record: &[u8], due_us: i64) -> Result<(), QueueClosed> {
         // Generated messages are too large to get that many into a batch.
         if self.batch.len() >= Cadence::MAX_BATCH_MESSAGES {
             self.cut()?;
@@ -83,7 +88,7 @@ impl Cutter {
 
     /// Cuts the batch if `bytes` more would make it too large.
     #[inline]
-    fn make_room(&mut self, bytes: usize) -> Result<(), Gone> {
+    fn make_room(&mut self, bytes: usize) -> Result<(), QueueClosed> {
         let is_full = self.batch.bytes() + bytes > self.max_batch_bytes && !self.batch.is_empty();
         if is_full { self.cut() } else { Ok(()) }
     }
@@ -94,19 +99,19 @@ impl Cutter {
     }
 
     /// Cuts the batch if its interval is over and all earlier batches are far enough. Otherwise, it keeps growing.
-    pub(super) fn cut_if_due(&mut self, now_ns: u64) -> Result<(), Gone> {
+    pub(super) fn cut_if_due(&mut self, now_ns: u64) -> Result<(), QueueClosed> {
         if now_ns < self.cadence.boundary_ns() && !self.is_eager {
             return Ok(());
         }
         if !self.batch.is_empty() && self.batches.is_closed() {
-            return Err(Gone);
+            return Err(QueueClosed);
         }
         let is_held_up = self.waits_for(self.cut);
         if !self.cadence.closes(now_ns, self.batch.is_empty(), is_held_up) {
             return Ok(());
         }
         let batch = self.take();
-        self.batches.try_send(batch).map_err(|_| Gone)
+        self.batches.try_send(batch).map_err(|_| QueueClosed)
     }
 
     /// Whether fewer than `batches` are far enough. A queue that has ended holds nothing up: appending returns its error.
@@ -129,13 +134,13 @@ impl Cutter {
     }
 
     /// Closes the batch and sends it to the queue, waiting for room.
-    pub(super) fn cut(&mut self) -> Result<(), Gone> {
+    pub(super) fn cut(&mut self) -> Result<(), QueueClosed> {
         if self.batch.is_empty() {
             return Ok(());
         }
         let batch = self.take();
         let waits_from_ns = s3mq_clock::monotonic_ns();
-        let sent = self.batches.blocking_send(batch).map_err(|_| Gone);
+        let sent = self.batches.blocking_send(batch).map_err(|_| QueueClosed);
         self.held_up_ns += s3mq_clock::monotonic_ns() - waits_from_ns;
         sent
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::launch::Said;
+use crate::launch::WorkerEvent;
 use crate::launch::child::Child;
 use crate::model::events::{Event, Requests};
 use crate::model::units::Seconds;
@@ -47,12 +47,12 @@ async fn start(arguments: &[String], entries: &BTreeMap<u64, Bytes>) -> std::io:
     let mut answer = None;
     loop {
         match child.next().await? {
-            Said::Event(Event::Checkpointed { requests, .. }) => answer = Some((requests, Ok(()))),
-            Said::Event(Event::Failed { error, requests, .. }) => {
+            WorkerEvent::Event(Event::Checkpointed { requests, .. }) => answer = Some((requests, Ok(()))),
+            WorkerEvent::Event(Event::Failed { error, requests, .. }) => {
                 answer = Some((requests.unwrap_or_default(), Err(QueueError::Checkpoint(error))));
             }
-            Said::Event(_) => {}
-            Said::Ended(status) => {
+            WorkerEvent::Event(_) => {}
+            WorkerEvent::Ended(status) => {
                 return Ok(answer.unwrap_or_else(|| failed(format!("it ended early ({status})"))));
             }
         }
@@ -83,9 +83,9 @@ async fn round_of_a_process(arguments: &[String]) -> std::io::Result<()> {
     let mut child = Child::start("maintain".to_owned(), arguments, &[], Stdio::piped())?;
     loop {
         match child.next().await? {
-            Said::Event(Event::Failed { error, .. }) => warn(&format!("--retention: {error}")),
-            Said::Event(event) => say_json(&event),
-            Said::Ended(_) => return Ok(()),
+            WorkerEvent::Event(Event::Failed { error, .. }) => warn(&format!("--retention: {error}")),
+            WorkerEvent::Event(event) => say_json(&event),
+            WorkerEvent::Ended(_) => return Ok(()),
         }
     }
 }

@@ -98,20 +98,20 @@ pub(super) fn is_refusal(code: Code) -> bool {
 /// An error, with the broker's own words if it had any.
 pub(super) struct Refusal {
     pub(super) code: Code,
-    pub(super) said: String,
+    pub(super) message: String,
 }
 
 impl From<Code> for Refusal {
     fn from(code: Code) -> Self {
-        Self { code, said: String::new() }
+        Self { code, message: String::new() }
     }
 }
 
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { code, said } = self;
+        let Self { code, message } = self;
         // Without words of the broker, librdkafka describes the code.
-        if code.to_string().contains(said) { code.fmt(f) } else { write!(f, "{code}: \"{said}\"") }
+        if code.to_string().contains(message) { code.fmt(f) } else { write!(f, "{code}: \"{message}\"") }
     }
 }
 

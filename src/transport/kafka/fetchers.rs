@@ -12,7 +12,7 @@ use rdkafka::{Message, Offset};
 use super::admin::{Offsets, offsets};
 use super::client::{Client, blocking, close_all};
 use super::progress::{Partitions, to_list};
-use super::record::{Records, Tag};
+use super::record::{RecordHeader, Records};
 
 /// The most records and bytes that are taken from a client at once. The first of them waits for the last.
 const MAX_RECORDS: usize = 256;
@@ -89,7 +89,7 @@ impl<C: ConsumerContext + 'static> Fetchers<C> {
         let mut bytes = 0;
         for record in first.into_iter().chain(waiting).take(MAX_RECORDS) {
             let record = record?;
-            let tag = Tag::of(&record).filter(|tag| tag.run == run);
+            let tag = RecordHeader::of(&record).filter(|tag| tag.run == run);
             match fetched.back_mut().filter(|last| last.go_on_with(record.partition(), tag)) {
                 Some(last) => last.push(&record, tag),
                 None => fetched.push_back(Records::new(&record, tag)),

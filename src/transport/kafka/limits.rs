@@ -69,7 +69,7 @@ impl Window {
 
 /// Takes the statistics of one client.
 #[derive(Default)]
-pub(super) struct Watch {
+pub(super) struct StatsWatcher {
     linger_us: f64,
     connections: Mutex<BTreeMap<String, Connection>>,
 }
@@ -101,7 +101,7 @@ impl Connection {
     }
 }
 
-impl Watch {
+impl StatsWatcher {
     pub(super) fn new(settings: &Settings) -> Self {
         Self { linger_us: settings.get("linger.ms").parse().unwrap_or(0.0) * 1e3, ..Self::default() }
     }
@@ -164,7 +164,7 @@ mod tests {
     }
 
     fn with_requests_of(bytes: u64, reports: &[(u64, u64, u64)]) -> (u64, u64) {
-        let watch = Watch { linger_us: 5e3, ..Watch::default() };
+        let watch = StatsWatcher { linger_us: 5e3, ..StatsWatcher::default() };
         let window =
             |value: u64| json!({ "cnt": 9, "avg": value, "max": value, "sum": 9 * value, "p99": value });
         for (number, &(wait, trip, throttle)) in (1..).zip(reports) {

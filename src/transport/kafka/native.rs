@@ -111,8 +111,8 @@ pub(super) fn create_topic(
         let results = array(|count| c::rd_kafka_CreateTopics_result_topics(answer.0, count));
         let result = *results.first().ok_or(Code::BadMessage)?;
         check(c::rd_kafka_topic_result_error(result)).map_err(|code| {
-            let said = text(c::rd_kafka_topic_result_error_string(result)).to_string_lossy();
-            Refusal { code, said: said.trim().replace(char::is_control, " ") }
+            let message = text(c::rd_kafka_topic_result_error_string(result)).to_string_lossy();
+            Refusal { code, message: message.trim().replace(char::is_control, " ") }
         })
     }
 }

@@ -7,7 +7,7 @@ use std::ops::Range;
 use rdkafka::error::KafkaResult;
 use rdkafka::{Offset, TopicPartitionList};
 
-use super::record::{Kind, Records, Tag, Writer};
+use super::record::{Kind, RecordHeader, Records, WriterId};
 
 /// So many streams fit into the 4 KiB that a broker keeps with an offset.
 const MAX_SAVED_STREAMS: usize = 80;
@@ -20,12 +20,12 @@ pub(super) struct Progress {
     pub(super) offset: i64,
     pub(super) ended_streams: usize,
     /// The next number of each stream that hasn't ended.
-    pub(super) open_streams: BTreeMap<Writer, u64>,
+    pub(super) open_streams: BTreeMap<WriterId, u64>,
 }
 
 impl Progress {
     /// Skips the messages that should have come before `tag`, and returns their numbers.
-    pub(super) fn skip_to(&mut self, tag: Tag) -> Option<Range<u64>> {
+    pub(super) fn skip_to(&mut self, tag: RecordHeader) -> Option<Range<u64>> {
         let next = self.open_streams.get_mut(&tag.writer).filter(|next| **next < tag.number)?;
         Some(std::mem::replace(next, tag.number)..tag.number)
     }
@@ -33,11 +33,11 @@ impl Progress {
     pub(super) fn pass(&mut self, records: &Records) {
         self.offset = records.last_offset + 1;
         match records.tag {
-            Some(Tag { kind: Kind::End, writer, .. }) => {
+            Some(RecordHeader { kind: Kind::End, writer, .. }) => {
                 self.open_streams.remove(&writer);
                 self.ended_streams += 1;
             }
-            Some(Tag { writer, number, .. }) => {
+            Some(RecordHeader { writer, number, .. }) => {
                 let next = self.open_streams.entry(writer).or_default();
                 *next = (number + records.count()).max(*next);
             }

@@ -263,8 +263,8 @@ mod tests {
             (format!("{PLAIN} username='ann' password='hunter2;"), "line 5: sasl.jaas.config must be"),
             (format!("{PLAIN} password='hunter2';"), "a username and a password"),
         ] {
-            let said = read(format!("{HEAD}{text}")).err().unwrap();
-            assert!(said.contains(words) && !said.contains("hunter2"), "{said}");
+            let message = read(format!("{HEAD}{text}")).err().unwrap();
+            assert!(message.contains(words) && !message.contains("hunter2"), "{message}");
         }
     }
 }

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::admin::{ATTEMPT, Offsets, Probe, offsets};
 use super::client::{Client, RETRY_PAUSE, blocking, cannot, code_of, is_refusal};
 use super::fetchers::{Fetcher, Fetchers};
-use super::limits::{Watch, watched};
+use super::limits::{StatsWatcher, watched};
 use super::names::Address;
 use super::partitions::readers;
 use super::progress::{Partitions, Progress, of_list, to_list};
@@ -64,7 +64,7 @@ struct Reading {
     assigned: Partitions,
     /// Where the partitions ended when the consumer began, or went on after its pause.
     backlog: Offsets,
-    watch: Arc<Watch>,
+    watch: Arc<StatsWatcher>,
 }
 
 impl Reading {
@@ -115,7 +115,7 @@ impl TopicReceiver {
             None => Follows::FromTheFirst,
         };
         let (to_receiver, rebalances) = mpsc::unbounded_channel();
-        let watch = Arc::new(Watch::new(settings));
+        let watch = Arc::new(StatsWatcher::new(settings));
         // librdkafka wants a group's name even from a consumer that never joins or commits.
         let name = group.as_deref().unwrap_or("s3mq");
         // A member is one client, since the group would count each.
@@ -442,7 +442,7 @@ enum Rebalance {
 /// Leaves a rebalance to the receiver, which first delivers what it has fetched.
 struct Callbacks {
     to_receiver: mpsc::UnboundedSender<Rebalance>,
-    watch: Arc<Watch>,
+    watch: Arc<StatsWatcher>,
 }
 
 impl ClientContext for Callbacks {

@@ -28,9 +28,9 @@ const NUMBER_BITS: u32 = 56;
 
 /// A producer's id, and a number that its process has drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Writer(pub(super) i32, pub(super) u32);
+pub(super) struct WriterId(pub(super) i32, pub(super) u32);
 
-impl Writer {
+impl WriterId {
     /// The epoch begins with the drawn number and ends with the partition.
     pub(super) fn stream(self, partition: i32) -> ProducerEpoch {
         ProducerEpoch {
@@ -49,9 +49,9 @@ pub(super) enum Kind {
 
 /// The content of the header.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Tag {
+pub(super) struct RecordHeader {
     pub(super) run: u32,
-    pub(super) writer: Writer,
+    pub(super) writer: WriterId,
     pub(super) kind: Kind,
     /// How many messages the writer has sent to this partition before.
     pub(super) number: u64,
@@ -59,7 +59,7 @@ pub(super) struct Tag {
     pub(super) due_us: Option<i64>,
 }
 
-impl Tag {
+impl RecordHeader {
     pub(super) fn headers(&self) -> OwnedHeaders {
         let mut bytes = [0; 28];
         bytes[..4].copy_from_slice(&self.run.to_be_bytes());
@@ -79,7 +79,7 @@ impl Tag {
         let (number, bytes) = bytes.split_first_chunk()?;
         Some(Self {
             run: u32::from_be_bytes(*run),
-            writer: Writer(i32::from_be_bytes(*producer), u32::from_be_bytes(*drawn)),
+            writer: WriterId(i32::from_be_bytes(*producer), u32::from_be_bytes(*drawn)),
             number: u64::from_be_bytes(*number) % (1 << NUMBER_BITS),
             kind: *[Kind::Message, Kind::Begin, Kind::End].get(usize::from(number[0]))?,
             due_us: bytes.first_chunk().map(|us| i64::from_be_bytes(*us)),
@@ -92,13 +92,13 @@ pub(crate) struct Records {
     pub(super) partition: i32,
     pub(super) last_offset: i64,
     /// That of the first record; `None` for records of others.
-    pub(super) tag: Option<Tag>,
+    pub(super) tag: Option<RecordHeader>,
     batch: Batch,
     numbers: Vec<i64>,
 }
 
 impl Records {
-    pub(super) fn new(record: &BorrowedMessage<'_>, tag: Option<Tag>) -> Self {
+    pub(super) fn new(record: &BorrowedMessage<'_>, tag: Option<RecordHeader>) -> Self {
         let (partition, batch) = (record.partition(), Batch::default());
         let mut records = Self { partition, last_offset: 0, tag, batch, numbers: Vec::new() };
         records.push(record, tag);
@@ -110,8 +110,8 @@ impl Records {
         self.numbers.len() as u64
     }
 
-    pub(super) fn go_on_with(&self, partition: i32, tag: Option<Tag>) -> bool {
-        let follows = |first: Tag, next: Tag| {
+    pub(super) fn go_on_with(&self, partition: i32, tag: Option<RecordHeader>) -> bool {
+        let follows = |first: RecordHeader, next: RecordHeader| {
             (first.kind, next.kind) == (Kind::Message, Kind::Message)
                 && (first.writer, first.due_us.is_some()) == (next.writer, next.due_us.is_some())
                 && first.number + self.count() == next.number
@@ -120,9 +120,9 @@ impl Records {
             && self.tag.map_or(tag.is_none(), |first| tag.is_some_and(|next| follows(first, next)))
     }
 
-    pub(super) fn push(&mut self, record: &BorrowedMessage<'_>, tag: Option<Tag>) {
+    pub(super) fn push(&mut self, record: &BorrowedMessage<'_>, tag: Option<RecordHeader>) {
         self.last_offset = record.offset();
-        let Some(Tag { kind: Kind::Message, number, due_us, .. }) = tag else { return };
+        let Some(RecordHeader { kind: Kind::Message, number, due_us, .. }) = tag else { return };
         self.batch.push(record.payload().unwrap_or_default());
         self.numbers.push(number as i64);
         if let Some(due_us) = due_us {

@@ -14,10 +14,10 @@ use tokio::time::{Instant, sleep, timeout};
 use super::KafkaTopic;
 use super::admin::Probe;
 use super::client::{Client, TIMEOUT, cannot, close_all, code_of, lock};
-use super::limits::{Watch, watched};
+use super::limits::{StatsWatcher, watched};
 use super::names::Address;
 use super::partitions::{self, hash};
-use super::record::{Kind, Tag, Writer};
+use super::record::{Kind, RecordHeader, WriterId};
 use crate::exit::Failure;
 use crate::measure::Latencies;
 use crate::model::events::StoreStalls;
@@ -36,7 +36,7 @@ pub(crate) struct TopicSender {
     client_of: Vec<usize>,
     reports: Arc<Reports>,
     address: Address,
-    writer: Writer,
+    writer: WriterId,
     /// Messages sent to each partition.
     counts: Vec<u64>,
     /// The partition for messages without a key, and until when.
@@ -68,7 +68,7 @@ impl TopicSender {
         let client_of = partitions::writers(&probe.layout(&topic.address.topic).await?.leaders, brokers);
         let (partitions, clients) = (client_of.len(), client_of.iter().max().map_or(1, |last| last + 1));
         let client = |_| {
-            let callbacks = Callbacks { reports: reports.clone(), watch: Watch::new(settings) };
+            let callbacks = Callbacks { reports: reports.clone(), watch: StatsWatcher::new(settings) };
             Client::new(&watched(settings, clients, partitions), callbacks)
         };
         // To librdkafka, 0 is no limit.
@@ -79,7 +79,7 @@ impl TopicSender {
             client_of,
             reports,
             address: topic.address.clone(),
-            writer: Writer(producer_id, rand::random()),
+            writer: WriterId(producer_id, rand::random()),
             counts: vec![0; partitions],
             compresses: !settings.get("compression.type").eq_ignore_ascii_case("none"),
             sticky: (producer_id.unsigned_abs() as usize, 0),
@@ -137,8 +137,13 @@ impl TopicSender {
     /// Gives the partition's client a record. Returns false if its queue is full.
     fn offer(&mut self, partition: usize, kind: Kind, content: Content<'_>) -> Result<bool, Failure> {
         let Content { key, value, due_us, timed_from_ns } = content;
-        let tag =
-            Tag { run: self.address.run, writer: self.writer, kind, number: self.counts[partition], due_us };
+        let tag = RecordHeader {
+            run: self.address.run,
+            writer: self.writer,
+            kind,
+            number: self.counts[partition],
+            due_us,
+        };
         let record = BaseRecord {
             topic: &self.address.topic,
             partition: Some(partition as i32),
@@ -274,7 +279,7 @@ struct Reports {
 
 struct Callbacks {
     reports: Arc<Reports>,
-    watch: Watch,
+    watch: StatsWatcher,
 }
 
 impl ClientContext for Callbacks {

@@ -28,7 +28,7 @@ use super::refusal::Refusal;
 pub(super) use bodies::length;
 use bodies::{Bandwidth, corrupted, cut, exchange, paced};
 use listings::Writes;
-use plan::{Asked, Hit};
+use plan::{Hit, RequestSummary};
 use rules::Action;
 use s3mq_clock::{Timer, monotonic_ns};
 
@@ -74,8 +74,8 @@ impl Plan {
     where
         F: Future<Output = Result<HttpResponse, HttpError>>,
     {
-        let asked = Asked::of(&request);
-        let decision = self.decide(&asked);
+        let summary = RequestSummary::of(&request);
+        let decision = self.decide(&summary);
         // As on a slow network: a write takes effect late. A read returns what is there now, but its answer is late.
         let writes = [Method::PUT, Method::POST, Method::DELETE].contains(request.method());
         if writes {
@@ -85,7 +85,7 @@ impl Plan {
             request = request.map(|body| paced(body, line.clone()));
         }
         let noted = self.writes.as_ref().filter(|_| request.method() == Method::PUT);
-        let (key, replaces) = (&asked.key, Writes::replaces(request.headers()));
+        let (key, replaces) = (&summary.key, Writes::replaces(request.headers()));
         let work = |request| async move {
             let answer = work(request).await?;
             if let Some(noted) = noted.filter(|_| answer.status().is_success()) {
@@ -95,7 +95,7 @@ impl Plan {
         };
         let answer = match decision.hit {
             None => work(request).await,
-            Some(hit) => self.strike(hit, &asked, request, link, work).await,
+            Some(hit) => self.strike(hit, &summary, request, link, work).await,
         };
         if !writes {
             pause(decision.delay).await;
@@ -107,7 +107,7 @@ impl Plan {
     async fn strike<F>(
         &self,
         hit: Hit<'_>,
-        asked: &Asked,
+        summary: &RequestSummary,
         mut request: Request<Body>,
         link: Arc<Link>,
         work: impl FnOnce(Request<Body>) -> F,
@@ -155,8 +155,8 @@ impl Plan {
                 let answer = work(request).await?;
                 let (answer, has_omitted) = omission.apply(answer, hit.nth, self.writes.as_ref()).await?;
                 match has_omitted {
-                    true => self.log(hit, asked),
-                    false => self.withdraw(hit, asked),
+                    true => self.log(hit, summary),
+                    false => self.withdraw(hit, summary),
                 }
                 Ok(answer)
             }
@@ -168,10 +168,10 @@ impl Plan {
                 let is_longer = |bytes| length(&answer).is_none_or(|length| length > bytes);
                 let is_short = matches!(action, Action::Truncate { bytes } | Action::Corrupt { offset: bytes } if !is_longer(bytes.0));
                 if is_short || !answer.status().is_success() {
-                    self.withdraw(hit, asked);
+                    self.withdraw(hit, summary);
                     return Ok(answer);
                 }
-                self.log(hit, asked);
+                self.log(hit, summary);
                 Ok(match action {
                     Action::Truncate { bytes } => exchange(answer, |body| cut(body, bytes.0, link)),
                     Action::Corrupt { offset } => exchange(answer, |body| corrupted(body, offset.0)),
@@ -189,7 +189,7 @@ impl Plan {
     }
 }
 
-impl Asked {
+impl RequestSummary {
     /// Expects a path-style request, whose path is the bucket and the key.
     fn of(request: &Request<Body>) -> Self {
         let path = request.uri().path();

@@ -12,7 +12,7 @@ use rand::{Rng, SeedableRng};
 
 use super::bodies::Bandwidth;
 use super::listings::Writes;
-use super::rules::{Action, Faults, Omission, Rule, When, Whole};
+use super::rules::{Action, Bounded, Faults, Omission, Rule, Trigger};
 use s3mq_clock::monotonic_ns;
 
 /// How often a rule matched and fired.
@@ -33,7 +33,7 @@ pub struct FaultCount {
 }
 
 /// What rules look at in a request.
-pub(super) struct Asked {
+pub(super) struct RequestSummary {
     /// `LIST` for a GET of a bucket.
     pub(super) method: String,
     /// The object's key, or the prefix of a listing, or empty.
@@ -89,7 +89,9 @@ impl Plan {
             room_at: Duration::ZERO,
             hidden: HashMap::new(),
             line: match rule.action {
-                Action::Bandwidth { bytes_per_second: Whole(speed) } => Some(Arc::new(Bandwidth::new(speed))),
+                Action::Bandwidth { bytes_per_second: Bounded(speed) } => {
+                    Some(Arc::new(Bandwidth::new(speed)))
+                }
                 _ => None,
             },
         };
@@ -104,46 +106,46 @@ impl Plan {
     }
 
     /// Counts a request for every rule that matches it, and decides what happens to it.
-    pub(super) fn decide(&self, asked: &Asked) -> Decision<'_> {
+    pub(super) fn decide(&self, summary: &RequestSummary) -> Decision<'_> {
         let since_start = self.since_start();
         let mut decision = Decision::default();
         let mut states = self.states.lock();
         for (index, (rule, state)) in self.rules.iter().zip(states.iter_mut()).enumerate() {
-            if !rule.matches(&asked.method, &asked.key, since_start) {
+            if !rule.matches(&summary.method, &summary.key, since_start) {
                 continue;
             }
             state.matched += 1;
             let is_due = state.is_due(&rule.when, since_start) && state.fired < rule.times;
-            if !is_due || !state.still_hides(&rule.action, &asked.key) {
+            if !is_due || !state.still_hides(&rule.action, &summary.key) {
                 continue;
             }
             let hit = Hit { index, nth: state.matched, rule };
             match &rule.action {
-                Action::Delay { delay_ms: Whole(ms) } => decision.delay += Duration::from_millis(*ms),
+                Action::Delay { delay_ms: Bounded(ms) } => decision.delay += Duration::from_millis(*ms),
                 Action::Bandwidth { .. } => decision.bandwidths.extend(state.line.clone()),
                 _ if decision.hit.is_some() => continue,
                 _ => decision.hit = Some(hit),
             }
             state.fired += 1;
             if let Action::Hide { .. } = rule.action {
-                *state.hidden.entry(asked.key.clone()).or_default() += 1;
+                *state.hidden.entry(summary.key.clone()).or_default() += 1;
             }
             // The other actions are logged once they have an effect, since there may be nothing to change.
             if !rule.action.changes_answer() {
-                self.log(hit, asked);
+                self.log(hit, summary);
             }
         }
         decision
     }
 
     /// Takes back the count of a rule that had no effect on a request: there was nothing to hide, omit, slow down or cut.
-    pub(super) fn withdraw(&self, hit: Hit<'_>, asked: &Asked) {
+    pub(super) fn withdraw(&self, hit: Hit<'_>, summary: &RequestSummary) {
         let state = &mut self.states.lock()[hit.index];
         state.fired -= 1;
-        if let Some(reads) = state.hidden.get_mut(&asked.key) {
+        if let Some(reads) = state.hidden.get_mut(&summary.key) {
             *reads -= 1;
             if *reads == 0 {
-                state.hidden.remove(&asked.key);
+                state.hidden.remove(&summary.key);
             }
         }
     }
@@ -162,21 +164,21 @@ impl Plan {
     }
 
     /// Logs that a rule had an effect.
-    pub(super) fn log(&self, hit: Hit<'_>, asked: &Asked) {
+    pub(super) fn log(&self, hit: Hit<'_>, summary: &RequestSummary) {
         let (rule, action, nth) = (&hit.rule.name, hit.rule.kind, hit.nth);
-        tracing::info!(rule = ?rule, action, nth, method = %asked.method, key = ?asked.key, "fault");
+        tracing::info!(rule = ?rule, action, nth, method = %summary.method, key = ?summary.key, "fault");
     }
 }
 
 impl State {
     /// Whether a rule fires on the match that was just counted.
-    fn is_due(&mut self, when: &When, since_start: Duration) -> bool {
+    fn is_due(&mut self, when: &Trigger, since_start: Duration) -> bool {
         match when {
-            When::Always => true,
-            When::Nth(nth) => nth.contains(&Whole(self.matched)),
-            When::Every(every) => self.matched.is_multiple_of(every.0),
-            When::Probability(probability) => self.random.random_bool(*probability),
-            When::Above(Whole(per_second)) => {
+            Trigger::Always => true,
+            Trigger::Nth(nth) => nth.contains(&Bounded(self.matched)),
+            Trigger::Every(every) => self.matched.is_multiple_of(every.0),
+            Trigger::Probability(probability) => self.random.random_bool(*probability),
+            Trigger::Above(Bounded(per_second)) => {
                 let per_second = *per_second as f64;
                 let gained = since_start.saturating_sub(self.room_at).as_secs_f64() * per_second;
                 (self.room, self.room_at) = ((self.room + gained).min(per_second), since_start);
@@ -189,7 +191,9 @@ impl State {
 
     fn still_hides(&self, action: &Action, key: &str) -> bool {
         match action {
-            Action::Hide { reads: Whole(reads) } => self.hidden.get(key).is_none_or(|hidden| hidden < reads),
+            Action::Hide { reads: Bounded(reads) } => {
+                self.hidden.get(key).is_none_or(|hidden| hidden < reads)
+            }
             _ => true,
         }
     }

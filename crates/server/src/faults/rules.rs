@@ -38,7 +38,7 @@ pub(super) struct Rule {
     /// The rule applies from `after` on and before `until`, counted from the server's start.
     after: Duration,
     pub(super) until: Duration,
-    pub(super) when: When,
+    pub(super) when: Trigger,
     /// How often the rule fires at most.
     pub(super) times: u64,
     pub(super) action: Action,
@@ -46,7 +46,7 @@ pub(super) struct Rule {
 
 /// On which of its matches a rule fires.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum When {
+pub(super) enum Trigger {
     Always,
     /// On the matches with these numbers, counted from 1.
     Nth(Vec<Count>),
@@ -61,10 +61,10 @@ pub(super) enum When {
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub(super) enum Action {
     Delay {
-        delay_ms: Whole<1, MAX_DELAY_MS>,
+        delay_ms: Bounded<1, MAX_DELAY_MS>,
     },
     Bandwidth {
-        bytes_per_second: Whole<1, MAX_BYTES>,
+        bytes_per_second: Bounded<1, MAX_BYTES>,
     },
     #[serde(deserialize_with = "refusal")]
     Status(Refusal),
@@ -73,24 +73,24 @@ pub(super) enum Action {
     #[serde(deserialize_with = "refusal")]
     ApplyThenStatus(Refusal),
     Truncate {
-        bytes: Whole<0, MAX_BYTES>,
+        bytes: Bounded<0, MAX_BYTES>,
     },
     Corrupt {
-        offset: Whole<0, MAX_BYTES>,
+        offset: Bounded<0, MAX_BYTES>,
     },
     SlowBody {
-        bytes_per_second: Whole<1, MAX_BYTES>,
+        bytes_per_second: Bounded<1, MAX_BYTES>,
     },
     Stall {
         seconds: Option<f64>,
     },
     IgnoreCondition {},
     Hide {
-        reads: Whole<1, MAX_BYTES>,
+        reads: Bounded<1, MAX_BYTES>,
     },
     Omit(Omission),
     RacyCondition {
-        delay_ms: Whole<1, MAX_DELAY_MS>,
+        delay_ms: Bounded<1, MAX_DELAY_MS>,
     },
 }
 
@@ -117,15 +117,15 @@ pub(super) struct Omission {
     #[serde(default)]
     pub(super) overwritten: bool,
     /// At most this many.
-    pub(super) keys: Option<Whole<1, 1_000>>,
+    pub(super) keys: Option<Bounded<1, 1_000>>,
 }
 
 /// A whole number within limits.
 #[derive(Clone, Copy, Debug, PartialEq, Deserialize)]
 #[serde(try_from = "u64")]
-pub(super) struct Whole<const MIN: u64, const MAX: u64>(pub(super) u64);
+pub(super) struct Bounded<const MIN: u64, const MAX: u64>(pub(super) u64);
 
-impl<const MIN: u64, const MAX: u64> TryFrom<u64> for Whole<MIN, MAX> {
+impl<const MIN: u64, const MAX: u64> TryFrom<u64> for Bounded<MIN, MAX> {
     type Error = String;
 
     fn try_from(number: u64) -> Result<Self, String> {
@@ -134,7 +134,7 @@ impl<const MIN: u64, const MAX: u64> TryFrom<u64> for Whole<MIN, MAX> {
     }
 }
 
-type Count = Whole<1, { u64::MAX }>;
+type Count = Bounded<1, { u64::MAX }>;
 
 /// A pattern in which `*` stands for any number of characters, including none.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
@@ -302,14 +302,14 @@ impl Rule {
         if until <= after {
             return Err("`until` must be later than `after`".to_owned());
         }
-        let probability = check("probability", probability, 0.0..=1.0)?.map(When::Probability);
-        let counted = [nth.map(When::Nth), every.map(When::Every), above.map(When::Above)];
+        let probability = check("probability", probability, 0.0..=1.0)?.map(Trigger::Probability);
+        let counted = [nth.map(Trigger::Nth), every.map(Trigger::Every), above.map(Trigger::Above)];
         if kind == "hide" && counted.iter().any(Option::is_some) {
             return Err("`nth`, `every` and `above` do not go with the action `hide`, which counts `reads`"
                 .to_owned());
         }
         let mut given = counted.into_iter().chain([probability]).flatten();
-        let when = given.next().unwrap_or(When::Always);
+        let when = given.next().unwrap_or(Trigger::Always);
         if given.next().is_some() {
             return Err("only one of `nth`, `every`, `probability` and `above` can be given".to_owned());
         }
@@ -368,10 +368,10 @@ fn refusal<'de, D: Deserializer<'de>>(values: D) -> Result<Refusal, D::Error> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
     struct Values {
-        status: Whole<200, 599>,
+        status: Bounded<200, 599>,
         code: Option<String>,
     }
-    let Values { status: Whole(status), code } = Values::deserialize(values)?;
+    let Values { status: Bounded(status), code } = Values::deserialize(values)?;
     let status = StatusCode::from_u16(status as u16).map_err(D::Error::custom)?;
     let is_code = |code: &str| {
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
-use super::plan::{Asked, Plan};
+use super::plan::{Plan, RequestSummary};
 use super::{FaultCount, Faults};
 
 fn plan(text: &str) -> Plan {
@@ -11,8 +11,11 @@ fn plan(text: &str) -> Plan {
 
 /// What happens to these requests, one after the other: the action of the hit, or a dash.
 fn hits(plan: &Plan, requests: &[(&str, &str)]) -> Vec<&'static str> {
-    let ask = |(method, key): &(&str, &str)| Asked { method: (*method).to_owned(), key: (*key).to_owned() };
-    requests.iter().map(|asked| plan.decide(&ask(asked)).hit.map_or("-", |hit| hit.rule.kind)).collect()
+    let ask = |(method, key): &(&str, &str)| RequestSummary {
+        method: (*method).to_owned(),
+        key: (*key).to_owned(),
+    };
+    requests.iter().map(|summary| plan.decide(&ask(summary)).hit.map_or("-", |hit| hit.rule.kind)).collect()
 }
 
 fn counts(plan: &Plan) -> Vec<(u64, u64)> {
@@ -206,8 +209,8 @@ fn delays_add_up_and_leave_the_rest_to_others() {
          [[rule]]\naction = 'delay'\ndelay_ms = 4\n\
          [[rule]]\naction = 'bandwidth'\nbytes_per_second = 9",
     );
-    let asked = Asked { method: "GET".to_owned(), key: "a".to_owned() };
-    let decision = plan.decide(&asked);
+    let summary = RequestSummary { method: "GET".to_owned(), key: "a".to_owned() };
+    let decision = plan.decide(&summary);
     assert_eq!(decision.delay.as_millis(), 7);
     assert_eq!(decision.bandwidths.len(), 1);
     assert_eq!(decision.hit.unwrap().rule.kind, "reset");
@@ -250,10 +253,10 @@ fn a_rule_holds_in_its_time_only() {
 #[test]
 fn a_key_is_hidden_as_often_as_asked_and_only_where_it_was_there() {
     let plan = plan("[[rule]]\naction = 'hide'\nreads = 2");
-    let asked = |key: &str| Asked { method: "GET".to_owned(), key: key.to_owned() };
+    let summary = |key: &str| RequestSummary { method: "GET".to_owned(), key: key.to_owned() };
     for _ in 0..5 {
         // It isn't there yet.
-        let absent = asked("a");
+        let absent = summary("a");
         plan.withdraw(plan.decide(&absent).hit.unwrap(), &absent);
     }
     assert_eq!(counts(&plan), [(5, 0)]);

@@ -20,15 +20,15 @@ struct Holders {
 }
 
 /// Holds a lock until it is dropped.
-pub(super) struct Held<'a>(&'a KeyLocks, String);
+pub(super) struct KeyGuard<'a>(&'a KeyLocks, String);
 
 impl KeyLocks {
-    pub(super) async fn take(&self, key: String, write: bool, pause: impl Fn() -> Duration) -> Held<'_> {
+    pub(super) async fn take(&self, key: String, write: bool, pause: impl Fn() -> Duration) -> KeyGuard<'_> {
         while !self.try_take(&key, write) {
             self.collisions.fetch_add(1, Relaxed);
             tokio::time::sleep(pause()).await;
         }
-        Held(self, key)
+        KeyGuard(self, key)
     }
 
     fn try_take(&self, key: &str, write: bool) -> bool {
@@ -40,7 +40,7 @@ impl KeyLocks {
     }
 }
 
-impl Drop for Held<'_> {
+impl Drop for KeyGuard<'_> {
     fn drop(&mut self) {
         let mut locks = self.0.held.lock();
         match locks.get_mut(&self.1) {

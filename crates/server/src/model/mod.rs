@@ -195,14 +195,14 @@ impl Model {
 
 /// Makes requests take the time that a model gives them.
 #[derive(Debug)]
-pub(super) struct Pacer {
+pub(super) struct LatencyModel {
     model: Model,
     random: Mutex<SmallRng>,
     locks: KeyLocks,
     notifications: Notifications,
 }
 
-impl Pacer {
+impl LatencyModel {
     pub(super) fn new(model: Model) -> Self {
         let random = Mutex::new(SmallRng::seed_from_u64(model.seed));
         Self { model, random, locks: KeyLocks::default(), notifications: Notifications::new() }
@@ -407,9 +407,11 @@ mod tests {
     fn a_seed_draws_the_same_times_again_and_another_draws_others() {
         let draws = |seed: u64| {
             let model = Model::parse(&file(&format!("name = 'mine'\nseed = {seed}"), |_| TIMES.to_owned()));
-            let pacer = Pacer::new(model.unwrap());
+            let latency_model = LatencyModel::new(model.unwrap());
             (0..50)
-                .map(|_| pacer.model.times(Operation::Put).at_ns(draw(&mut *pacer.random.lock())))
+                .map(|_| {
+                    latency_model.model.times(Operation::Put).at_ns(draw(&mut *latency_model.random.lock()))
+                })
                 .collect::<Vec<_>>()
         };
         assert_eq!(draws(3), draws(3));

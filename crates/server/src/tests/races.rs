@@ -10,7 +10,7 @@ use s3s::{S3ErrorCode, S3Result};
 use tempfile::TempDir;
 
 use super::{BUCKET, unlimited};
-use crate::budget::Piece;
+use crate::budget::Chunk;
 use crate::files::Files;
 use crate::multipart::Uploads;
 use crate::objects::ReadConditions;
@@ -32,7 +32,7 @@ fn stores() -> Vec<(Store, Option<TempDir>)> {
 
 fn put(store: &Store, bucket: &str, key: &str, conditions: &Conditions) -> S3Result<String> {
     let held = Arc::new(unlimited().take(4).unwrap());
-    let body = vec![Piece { bytes: Bytes::from_static(b"body"), _held: held }];
+    let body = vec![Chunk { bytes: Bytes::from_static(b"body"), _held: held }];
     Ok(store.put(bucket, key, conditions, Default::default(), body)?.etag)
 }
 
@@ -75,7 +75,7 @@ fn no_update_is_lost() {
             let update = || {
                 let mut replaced = Vec::new();
                 while replaced.len() < 200 {
-                    let etag = store.object(BUCKET, "key").unwrap().about.etag.clone();
+                    let etag = store.object(BUCKET, "key").unwrap().info.etag.clone();
                     if put(&store, BUCKET, "key", &if_match(&etag)).is_ok() {
                         replaced.push(etag);
                     }

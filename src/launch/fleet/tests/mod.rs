@@ -27,8 +27,8 @@ async fn wait(seconds: u64) {
     sleep(Duration::from_secs(seconds)).await;
 }
 
-fn hello(name: impl ToString, only: Option<Side>) -> Hello {
-    Hello::new(BUILD, Some(name.to_string()), only)
+fn hello(name: impl ToString, only: Option<Side>) -> Registration {
+    Registration::new(BUILD, Some(name.to_string()), only)
 }
 
 /// The rates that `s3mq report` would find in the run.
@@ -305,7 +305,7 @@ async fn a_run_that_never_fills_says_who_came() {
     let world = World::new();
     says(&world.worker("early").ends_within(301).await, "got no leader within 300 s");
     let (a, gone, leader) = (world.worker("a"), world.worker("gone"), world.leader(3, ""));
-    let other = world.worker_with(Hello::new("2.0", None, None), 0);
+    let other = world.worker_with(Registration::new("2.0", None, None), 0);
     says(&other.ends_within(2).await, "is led by s3mq 1.0, and this is 2.0");
     wait(5).await;
     gone.stop.cancel();

@@ -178,11 +178,11 @@ impl World {
     }
 
     pub(super) fn worker(self: &Arc<Self>, name: &str) -> Process<String> {
-        self.worker_with(Hello::new(BUILD, Some(name.to_owned()), None), 0)
+        self.worker_with(Registration::new(BUILD, Some(name.to_owned()), None), 0)
     }
 
     /// A worker whose clock is ahead. It returns its error or an empty text.
-    pub(super) fn worker_with(self: &Arc<Self>, hello: Hello, ahead_us: i64) -> Process<String> {
+    pub(super) fn worker_with(self: &Arc<Self>, hello: Registration, ahead_us: i64) -> Process<String> {
         let clock = format!("{}:{}:boot", s3mq_clock::wall_us() + ahead_us, s3mq_clock::monotonic_ns());
         let world = self.clone();
         self.spawn(|run, stop| async move {

@@ -13,7 +13,7 @@ use rdkafka::error::RDKafkaErrorCode as Code;
 use tokio::time::Instant;
 
 use crate::exit::Failure;
-use crate::profile::{Mark, Record, Stretch};
+use crate::profile::{OffsetTime, Record, RecordRange};
 use crate::transport::kafka::client::{Client, TIMEOUT};
 use crate::transport::kafka::native::{Queue, check, slice, text};
 use crate::transport::kafka::settings::Settings;
@@ -57,7 +57,7 @@ impl Fetcher {
         offsets: Range<i64>,
         max_records: usize,
         max_bytes: usize,
-    ) -> Result<Stretch, Code> {
+    ) -> Result<RecordRange, Code> {
         let (client, log) = (self.client.client().native_ptr(), Queue::of(self.client.client()));
         // SAFETY: the client outlives the call. The topic is destroyed once, after its consumer has stopped.
         let mut stretch = unsafe {
@@ -89,7 +89,7 @@ impl Fetcher {
 
 /// Only its log tells how librdkafka got the records: `Enqueue 5 message(s) … (…, 1 ctrl msgs, 0 aborted msgsets, lz4)`.
 /// Cargo.lock fixes its version, and a test on a broker the wording.
-fn note(line: &str, stretch: &mut Stretch) {
+fn note(line: &str, stretch: &mut RecordRange) {
     let Some((before, after)) = line.split_once(" ctrl msgs, ") else { return };
     stretch.has_markers |= !before.ends_with(" 0");
     let codec = ["gzip", "snappy", "lz4", "zstd"].into_iter().find(|codec| after.contains(codec));
@@ -104,8 +104,8 @@ unsafe fn consume(
     offsets: Range<i64>,
     max_records: usize,
     max_bytes: usize,
-) -> Result<Stretch, Code> {
-    let (deadline, mut stretch, mut bytes) = (Instant::now() + TIMEOUT, Stretch::default(), 0);
+) -> Result<RecordRange, Code> {
+    let (deadline, mut stretch, mut bytes) = (Instant::now() + TIMEOUT, RecordRange::default(), 0);
     let mut next = offsets.start;
     while next < offsets.end && stretch.records.len() < max_records && bytes < max_bytes {
         let left_ms = deadline.saturating_duration_since(Instant::now()).as_millis() as i32;
@@ -148,7 +148,7 @@ unsafe fn copy(message: &c::rd_kafka_message_t) -> Record {
             }
         }
         Record {
-            mark: Mark {
+            mark: OffsetTime {
                 offset: message.offset,
                 time_ms: c::rd_kafka_message_timestamp(message, null_mut()),
             },

@@ -23,7 +23,7 @@ use super::admin::{Admin, Probe};
 use super::client::{Client, RETRY_PAUSE, TIMEOUT, cannot, code_of, is_refusal};
 use super::native::{Request, array, check};
 use crate::exit::Failure;
-use crate::profile::{Groups, Mark, Shape, Source, Stretch};
+use crate::profile::{Groups, OffsetTime, RecordRange, Source, TopicMetadata};
 
 use fetch::Fetcher;
 
@@ -34,7 +34,7 @@ struct Inspector {
     admin: Arc<Client<AdminClient<DefaultClientContext>>>,
     fetcher: Fetcher,
     topic: String,
-    shape: Shape,
+    shape: TopicMetadata,
 }
 
 impl Cluster {
@@ -47,7 +47,11 @@ impl Cluster {
             admin: Client::new(&self.settings.config(), DefaultClientContext)?,
             fetcher: Fetcher::new(&self.settings, CString::new(topic).unwrap_or_default())?,
             topic: topic.to_owned(),
-            shape: Shape { partitions: layout.leaders.len(), replicas: layout.replicas, configuration },
+            shape: TopicMetadata {
+                partitions: layout.leaders.len(),
+                replicas: layout.replicas,
+                configuration,
+            },
         }))
     }
 }
@@ -64,7 +68,11 @@ impl Inspector {
     }
 
     /// Asks again for up to [`TIMEOUT`], since leaders change.
-    fn look_up(&self, places: &[Offset], partitions: &[usize]) -> Result<Vec<Vec<Option<Mark>>>, Failure> {
+    fn look_up(
+        &self,
+        places: &[Offset],
+        partitions: &[usize],
+    ) -> Result<Vec<Vec<Option<OffsetTime>>>, Failure> {
         let mut found = Vec::new();
         for places in places.chunks((LOOKUPS_IN_FLIGHT / partitions.len().max(1)).clamp(1, 16)) {
             let deadline = Instant::now() + TIMEOUT;
@@ -85,7 +93,7 @@ impl Inspector {
         &self,
         places: &[Offset],
         partitions: &[usize],
-    ) -> Result<Vec<Vec<Option<Mark>>>, Code> {
+    ) -> Result<Vec<Vec<Option<OffsetTime>>>, Code> {
         let send = |place: &Offset| {
             let list = self.list(partitions, *place)?;
             // SAFETY: the list is copied.
@@ -102,7 +110,7 @@ impl Inspector {
                     check(found.err)?;
                     let time_ms = c::rd_kafka_ListOffsetsResultInfo_timestamp(*info);
                     let mark = marks.get_mut(found.partition as usize).ok_or(Code::BadMessage)?;
-                    *mark = Some((found.offset >= 0).then_some(Mark { offset: found.offset, time_ms }));
+                    *mark = Some((found.offset >= 0).then_some(OffsetTime { offset: found.offset, time_ms }));
                 }
             }
             partitions.iter().map(|at| marks[*at].ok_or(Code::LeaderNotAvailable)).collect()
@@ -117,7 +125,7 @@ impl Source for Inspector {
         s3mq_clock::wall_us() / 1000
     }
 
-    fn shape(&self) -> &Shape {
+    fn shape(&self) -> &TopicMetadata {
         &self.shape
     }
 
@@ -134,7 +142,11 @@ impl Source for Inspector {
         })
     }
 
-    fn first_since(&self, times_ms: &[i64], partitions: &[usize]) -> Result<Vec<Vec<Option<Mark>>>, Failure> {
+    fn first_since(
+        &self,
+        times_ms: &[i64],
+        partitions: &[usize],
+    ) -> Result<Vec<Vec<Option<OffsetTime>>>, Failure> {
         self.look_up(&Vec::from_iter(times_ms.iter().map(|ms| Offset::Offset(*ms))), partitions)
     }
 
@@ -144,7 +156,7 @@ impl Source for Inspector {
         offsets: Range<i64>,
         max_records: usize,
         max_bytes: usize,
-    ) -> Result<Stretch, String> {
+    ) -> Result<RecordRange, String> {
         self.fetcher.read(partition as i32, offsets, max_records, max_bytes).map_err(|code| match code {
             Code::TopicAuthorizationFailed => "this user may not read the topic".to_owned(),
             code => format!("cannot fetch records: {code}"),

@@ -9,7 +9,7 @@ use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 use tokio_util::sync::CancellationToken;
 
-use super::{BenchError, Config, Console, Earlier, Sweep};
+use super::{BenchError, Config, Console, PreviousResults, Sweep};
 use crate::analysis::Upgrade;
 use crate::exit::{Failure, interrupted};
 use crate::input::Rereadable;
@@ -21,7 +21,7 @@ use crate::transport::Transport;
 /// How long an interrupted bench goes on storing its results.
 const PUBLISH_GRACE: Duration = Duration::from_secs(5);
 
-pub(crate) struct Rig {
+pub(crate) struct Session {
     /// The first is the one whose turn it is.
     pub(crate) sides: Vec<Side>,
     pub(crate) launcher: Box<dyn Launcher>,
@@ -35,7 +35,7 @@ pub(crate) struct Rig {
     pub(crate) has_results: bool,
     /// Where the command has figures, be it of a rate that was cut short.
     pub(crate) directories: Vec<PathBuf>,
-    pub(crate) earlier: Earlier,
+    pub(crate) earlier: PreviousResults,
     pub(crate) stop: CancellationToken,
     pub(crate) console: Console,
     pub(crate) _output_lock: File,
@@ -50,7 +50,7 @@ pub(crate) struct Side {
     pub(crate) transport: Box<dyn Transport>,
 }
 
-impl Rig {
+impl Session {
     /// The configuration that the user gave, without rates.
     pub(crate) fn config(&self) -> &Config {
         &self.sides[0].config

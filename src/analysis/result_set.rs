@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::answer::Side;
-use super::interrupted::{Prefers, rates_and_notes, with_interrupted};
+use super::interrupted::{Preference, rates_and_notes, with_interrupted};
 use super::search::{Attempt, Found, Search};
 use super::settings::{Settings, differing, is_same_workload};
-use super::{Answer, Comparison, Question, RateResult, RunSet, Upgrade};
+use super::{Answer, Comparison, RateResult, RunContext, RunSet, Upgrade};
 use crate::model::result::StepReport;
 use crate::model::units::Rate;
 
@@ -21,7 +21,7 @@ pub(crate) struct Sweep {
     pub(crate) colour: usize,
     /// Its rates, lowest first; at least one.
     pub(crate) rates: Vec<RateResult>,
-    pub(crate) question: Question,
+    pub(crate) context: RunContext,
     /// Notes on its directory, such as on rates that were not finished.
     pub(crate) notes: Vec<String>,
 }
@@ -32,14 +32,14 @@ impl Sweep {
         name: String,
         set: String,
         upgrade: Upgrade,
-        prefers: Prefers,
+        prefers: Preference,
     ) -> Result<Self, String> {
         let (rates, notes) = rates_and_notes(directory, upgrade, prefers)?;
         // If a sweep was resumed with another objective, its highest rate has the later one.
-        let question = rates.last().map(|rate| Question::of(&rate.run));
-        let question =
-            question.ok_or_else(|| format!("{} has no results of `s3mq bench`", directory.display()))?;
-        Ok(Self { name, set, colour: 0, rates, question, notes })
+        let context = rates.last().map(|rate| RunContext::of(&rate.run));
+        let context =
+            context.ok_or_else(|| format!("{} has no results of `s3mq bench`", directory.display()))?;
+        Ok(Self { name, set, colour: 0, rates, context, notes })
     }
 
     pub(crate) fn steps(&self) -> impl Iterator<Item = &StepReport> {
@@ -56,7 +56,7 @@ impl Sweep {
     }
 
     pub(super) fn side(&self, name: Option<String>) -> Side<'_> {
-        Side { name, steps: self.steps().collect(), question: &self.question }
+        Side { name, steps: self.steps().collect(), context: &self.context }
     }
 
     /// `name`, with the name of this sweep before it if there are several sweeps.
@@ -90,10 +90,10 @@ impl Kind {
                 .is_empty()
         };
         let are_runs = |sweeps: &[Sweep]| sweeps.len() > 1 && are_alike(sweeps, Settings::of_figures);
-        let intervals: BTreeSet<_> = sweeps.iter().map(|sweep| sweep.question.commits_name()).collect();
+        let intervals: BTreeSet<_> = sweeps.iter().map(|sweep| sweep.context.commits_name()).collect();
         let rates: BTreeSet<_> = sweeps.iter().flat_map(Sweep::steps).map(|step| step.rate).collect();
         let has_one_objective =
-            sweeps.windows(2).all(|two| two[0].question.objective == two[1].question.objective);
+            sweeps.windows(2).all(|two| two[0].context.objective == two[1].context.objective);
         let is_tuning =
             rates.len() == 1 && intervals.len() == sweeps.len() && are_alike(sweeps, Settings::of_tuning);
         Ok(match (sets, sweeps) {
@@ -122,14 +122,14 @@ impl Kind {
     }
 }
 
-pub(crate) struct Study {
+pub(crate) struct ResultSet {
     pub(crate) sweeps: Vec<Sweep>,
     pub(crate) kind: Kind,
     /// Whether its command ended early.
     pub(crate) is_partial: bool,
 }
 
-impl Study {
+impl ResultSet {
     /// Reads the results in these directories, or in their subdirectories.
     ///
     /// # Errors
@@ -139,7 +139,7 @@ impl Study {
             .iter()
             .map(|directory| with_interrupted(directory, upgrade))
             .collect::<Result<Vec<_>, _>>()?;
-        Self::of_sets(given, &sets, upgrade, Prefers::Finished)
+        Self::of_sets(given, &sets, upgrade, Preference::Finished)
     }
 
     /// Reads the results that one command wrote to `directories`, in or below `output_dir`.
@@ -152,7 +152,7 @@ impl Study {
         upgrade: Upgrade,
         is_partial: bool,
     ) -> Result<Self, String> {
-        let prefers = if is_partial { Prefers::Latest } else { Prefers::Finished };
+        let prefers = if is_partial { Preference::Latest } else { Preference::Finished };
         let study = Self::of_sets(&[output_dir.to_owned()], &[directories.to_vec()], upgrade, prefers)?;
         Ok(Self { is_partial: is_partial || study.is_partial, ..study })
     }
@@ -161,7 +161,7 @@ impl Study {
         given: &[PathBuf],
         sets: &[Vec<PathBuf>],
         upgrade: Upgrade,
-        prefers: Prefers,
+        prefers: Preference,
     ) -> Result<Self, String> {
         let mut own_names = names(&sets.concat()).into_iter();
         let mut sweeps = Vec::new();
@@ -176,10 +176,10 @@ impl Study {
                 std::mem::swap(store, kafka);
             }
             // Older results have the retention on the store's side alone.
-            let kept = &mut kafka.question.topic.retention_seconds;
-            *kept = kept.or(store.question.retention_seconds);
+            let kept = &mut kafka.context.topic.retention_seconds;
+            *kept = kept.or(store.context.retention_seconds);
             for sweep in [store, kafka] {
-                sweep.name = sweep.question.label(sweep.first()).to_owned();
+                sweep.name = sweep.context.label(sweep.first()).to_owned();
             }
         }
         for (index, sweep) in sweeps.iter_mut().enumerate() {
@@ -198,7 +198,7 @@ impl Study {
     pub(crate) fn answer(&self) -> Result<Answer, String> {
         let sweeps = &self.sweeps;
         let (heading, name): (_, fn(&Sweep) -> String) = match self.kind {
-            Kind::Tuning => ("commit interval", |sweep| sweep.question.commits_name()),
+            Kind::Tuning => ("commit interval", |sweep| sweep.context.commits_name()),
             Kind::Runs => ("", |sweep| format!("run {}", sweep.name)),
             _ => ("", |sweep| sweep.name.clone()),
         };

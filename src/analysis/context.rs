@@ -13,7 +13,7 @@ use s3mq_queue::DataCompression;
 /// The settings of a run that its answer depends on.
 #[derive(Clone, Debug)]
 #[cfg_attr(test, derive(Default))]
-pub(crate) struct Question {
+pub(crate) struct RunContext {
     /// What a rate has to meet besides being sustained.
     pub(crate) objective: Vec<Assertion>,
     /// What a broker would cost, in US dollars a month.
@@ -33,7 +33,7 @@ pub(crate) struct Question {
     /// Whether Kafka's client or the data files compress messages.
     pub(super) compresses: bool,
     /// A warning if these messages compress better than real ones.
-    pub(super) flattered: Option<String>,
+    pub(super) compression_warning: Option<String>,
     /// `None` if messages are kept forever.
     pub(super) retention_seconds: Option<f64>,
     pub(super) deployment: Deployment,
@@ -48,7 +48,7 @@ pub(crate) struct Question {
     pub(super) production: Option<Production>,
 }
 
-impl Question {
+impl RunContext {
     pub(crate) fn of(info: &RunInfo) -> Self {
         let kind = info.store_traits.kind;
         let has_its_prices = info.priced_store == Some(kind);
@@ -70,7 +70,7 @@ impl Question {
                 Some(kafka) => codec(kafka).is_some(),
                 None => info.message.data_compression != DataCompression::None,
             },
-            flattered: match &info.kafka {
+            compression_warning: match &info.kafka {
                 Some(kafka) => codec(kafka).and_then(|codec| {
                     info.message.compression_warning(&format!("Kafka's compression.type={codec}"), records)
                 }),
