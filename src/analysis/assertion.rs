@@ -229,7 +229,7 @@ impl Assertion {
     /// The latency that it limits in seconds, at the upper end of its confidence interval if that is known.
     pub(super) fn highest_seconds(&self, step: &StepReport) -> Option<f64> {
         let high_us = self.percentile().and_then(|percentile| step.bounds(percentile)?.high_us);
-        let seconds = self.upper_limit()?.0.of(step).ok()?.max(high_us.unwrap_or(0) as f64 / 1e6);
+        let seconds = self.upper_limit()?.0.value(step).ok()?.max(high_us.unwrap_or(0) as f64 / 1e6);
         Some(seconds + step.uncertainty_seconds().unwrap_or(0.0))
     }
 
@@ -247,7 +247,7 @@ impl Assertion {
         if step.verdict.outcome == Outcome::Collapsed {
             return Some("the rate collapsed, and its figures are of a part of the messages".to_owned());
         }
-        let value = match figure.of(step) {
+        let value = match figure.value(step) {
             Ok(value) => value,
             Err(why) => return Some(why),
         };
@@ -281,7 +281,7 @@ pub(super) fn is_open(objective: &[Assertion], step: &StepReport) -> bool {
     let Some(margin) = step.uncertainty_seconds() else { return false };
     let is_near = |one: &Assertion| {
         one.upper_limit().is_some_and(|(figure, limit)| {
-            figure.unit() == Unit::Seconds && figure.of(step).is_ok_and(|value| value - margin < limit)
+            figure.unit() == Unit::Seconds && figure.value(step).is_ok_and(|value| value - margin < limit)
         })
     };
     step.verdict.outcome == Outcome::Sustained

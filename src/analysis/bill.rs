@@ -44,7 +44,8 @@ impl Deployment {
 
     pub(super) fn charges(&self, traffic: &Traffic) -> Charges {
         let (retention, kept_seconds) = (self.retention_load(traffic), self.retention.map(Seconds::as_f64));
-        let stored = Stored::of(traffic.files, traffic.entries, kept_seconds) + self.checkpoints(traffic);
+        let stored =
+            Stored::retained(traffic.files, traffic.entries, kept_seconds) + self.checkpoints(traffic);
         Charges { retention: self.usd_per_month(retention, retention), ..self.priced(traffic, stored) }
     }
 
@@ -57,7 +58,10 @@ impl Deployment {
         // One poll a second where commits are rarer, unless consumers poll less often.
         let polls = self.all_followers().min(self.idle_polls());
         finding_commits.gets = finding_commits.gets.max(polls);
-        self.priced(&least, Stored::of(traffic.files, Stored::default(), self.retention.map(Seconds::as_f64)))
+        self.priced(
+            &least,
+            Stored::retained(traffic.files, Stored::default(), self.retention.map(Seconds::as_f64)),
+        )
     }
 
     /// All charges but that of retention.

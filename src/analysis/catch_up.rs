@@ -19,7 +19,7 @@ pub(crate) struct CatchUp {
 
 impl CatchUp {
     /// `None` if no consumer paused, or it received nothing afterwards.
-    pub(crate) fn of(step: &StepReport) -> Option<Self> {
+    pub(crate) fn new(step: &StepReport) -> Option<Self> {
         let (table, pause) =
             step.consumers.iter().find_map(|one| Some((one.table, one.account.summary.pause?)))?;
         let producers = step.producers.iter().filter(|producer| producer.table == table);
@@ -61,8 +61,8 @@ mod tests {
             (20_000, 8.0, 1_000, "at least 2.5×"),
             (20_000, 0.5, 5, "at least 40×"),
         ] {
-            assert_eq!(CatchUp::of(&paused(messages, seconds, usual_latency_ms)).unwrap().to_string(), text);
+            assert_eq!(CatchUp::new(&paused(messages, seconds, usual_latency_ms)).unwrap().to_string(), text);
         }
-        assert_eq!(CatchUp::of(&paused(0, 1.0, 5)), None);
+        assert_eq!(CatchUp::new(&paused(0, 1.0, 5)), None);
     }
 }

@@ -50,7 +50,7 @@ impl RunSet {
     /// Reads the runs in these directories, or in their subdirectories.
     pub(crate) fn below(given: &[PathBuf], upgrade: Upgrade) -> Result<Self, String> {
         let found = given.iter().map(|directory| result_directories(directory));
-        let set = Self::of(&found.collect::<Result<Vec<_>, _>>()?.concat(), upgrade)?;
+        let set = Self::read(&found.collect::<Result<Vec<_>, _>>()?.concat(), upgrade)?;
         match set.runs.iter().flatten().map(|run| run.result.has_store()).collect::<BTreeSet<_>>().len() {
             2 => {
                 Err("these results are of Delta and of Kafka; compare their directories `delta`, or `kafka`"
@@ -64,19 +64,19 @@ impl RunSet {
     ///
     /// # Errors
     /// When one has no results, or they can't be read, on one line.
-    pub(crate) fn of(directories: &[PathBuf], upgrade: Upgrade) -> Result<Self, String> {
+    pub(crate) fn read(directories: &[PathBuf], upgrade: Upgrade) -> Result<Self, String> {
         let mut seen = BTreeSet::new();
         let mut runs = Vec::new();
         for directory in directories {
             if !seen.insert(directory.canonicalize().unwrap_or_else(|_| directory.clone())) {
                 return Err(format!("{} is given twice", directory.display()));
             }
-            runs.push(RateResult::of_directory(directory, upgrade)?.0);
+            runs.push(RateResult::read_directory(directory, upgrade)?.0);
         }
         Ok(Self { runs })
     }
 
-    pub(crate) fn of_sweeps(sweeps: &[Sweep]) -> Self {
+    pub(crate) fn from_sweeps(sweeps: &[Sweep]) -> Self {
         Self { runs: sweeps.iter().map(|sweep| sweep.rates.clone()).collect() }
     }
 
@@ -85,7 +85,7 @@ impl RunSet {
         self.runs.len()
     }
 
-    fn of_rate(&self, rate: Rate) -> Vec<&RateResult> {
+    fn at_rate(&self, rate: Rate) -> Vec<&RateResult> {
         self.runs.iter().filter_map(|run| run.iter().find(|result| result.result.rate == rate)).collect()
     }
 
@@ -133,7 +133,7 @@ fn differences(before: &[Settings], after: &[Settings]) -> Vec<String> {
         });
         format!("{name}: {before}, and {after}")
     };
-    differing(&[before, after].concat(), Settings::of_figures).into_iter().map(with_values).collect()
+    differing(&[before, after].concat(), Settings::retain_comparable).into_iter().map(with_values).collect()
 }
 
 /// The conclusion about a difference.
@@ -199,11 +199,11 @@ impl Comparison {
     ///
     /// # Errors
     /// When they have no rate in common, on one line.
-    pub(crate) fn of(before: &RunSet, after: &RunSet, limits: &[Limit]) -> Result<Self, String> {
+    pub(crate) fn new(before: &RunSet, after: &RunSet, limits: &[Limit]) -> Result<Self, String> {
         let mut comparison = Self { rows: Vec::new(), notes: notes(before, after), failures: Vec::new() };
         let mut ratios = Vec::new();
         for rate in before.rates() {
-            let sides = [before, after].map(|set| set.of_rate(rate));
+            let sides = [before, after].map(|set| set.at_rate(rate));
             if sides[1].is_empty() {
                 comparison.notes.push(format!("rate {rate} is in the first set alone"));
                 comparison.failures.extend((!limits.is_empty()).then(|| format!("rate {rate} was not run")));
@@ -223,7 +223,7 @@ impl Comparison {
                 ));
             }
             let has_enough = sides.iter().all(|runs| runs.len() >= MIN_RUNS);
-            let sustained = Sustained::of(&sides);
+            let sustained = Sustained::new(&sides);
             comparison.rows.extend(sustained.row(rate, has_enough));
             for figure in FIGURES {
                 comparison.add(rate, figure, &sides, has_enough);
@@ -239,7 +239,7 @@ impl Comparison {
                         comparison.failures.push(format!("{what}: the hosts' clocks leave it open"));
                     }
                     Ok([before, after]) if has_enough => {
-                        ratios.extend(LogRatio::of(&before, &after).map(|ratio| (*limit, ratio, what)));
+                        ratios.extend(LogRatio::new(&before, &after).map(|ratio| (*limit, ratio, what)));
                     }
                     Ok(_) => comparison.failures.push(format!("{what}: there are too few runs to tell")),
                     Err(why) => comparison.failures.push(format!("{what}: it can't be told: {why}")),
@@ -268,7 +268,7 @@ impl Comparison {
             values.each_ref().map(|values| figure.unit().show_rounded(geometric_mean(values)));
         let factor = Some(geometric_mean(&values[1]) / geometric_mean(&values[0]));
         let least = MIN_DIFFERENCE + clock_share(figure, sides, &values);
-        let ratio = LogRatio::of(&values[0], &values[1]);
+        let ratio = LogRatio::new(&values[0], &values[1]);
         let finding = Finding::without_difference(has_enough);
         self.rows.push(Row { rate, figure: Some(figure), before, after, ratio, least, factor, finding });
     }
@@ -348,7 +348,7 @@ fn values(figure: Figure, sides: &[Vec<&RateResult>; 2]) -> Result<[Vec<f64>; 2]
         if result.result.verdict.outcome == Outcome::Collapsed {
             return Err("the rate collapsed in a run".to_owned());
         }
-        let mut value = figure.of(&result.result)?;
+        let mut value = figure.value(&result.result)?;
         if figure == Figure::Cost && !has_bills {
             value = result.result.cost.usd_per_month();
         }
@@ -362,7 +362,7 @@ fn values(figure: Figure, sides: &[Vec<&RateResult>; 2]) -> Result<[Vec<f64>; 2]
 struct Sustained([(usize, usize); 2]);
 
 impl Sustained {
-    fn of(sides: &[Vec<&RateResult>; 2]) -> Self {
+    fn new(sides: &[Vec<&RateResult>; 2]) -> Self {
         let is_sustained = |result: &&&RateResult| result.result.verdict.outcome == Outcome::Sustained;
         Self(sides.each_ref().map(|runs| (runs.iter().filter(is_sustained).count(), runs.len())))
     }
@@ -519,7 +519,7 @@ mod tests {
             RunSet { runs: vec![vec![rate]] }
         };
         for (before, costs) in [(None, ["$100.00", "$100.00"]), (Some(110.0), ["$110.00", "$120.00"])] {
-            let comparison = Comparison::of(&set(before), &set(Some(120.0)), &[]).unwrap();
+            let comparison = Comparison::new(&set(before), &set(Some(120.0)), &[]).unwrap();
             let row = comparison.rows.iter().find(|row| row.figure == Some(Figure::Cost)).unwrap();
             assert_eq!([&row.before, &row.after], costs);
             assert_eq!(comparison.notes.concat().contains("older results lack"), before.is_none());

@@ -49,7 +49,7 @@ pub(crate) struct RunContext {
 }
 
 impl RunContext {
-    pub(crate) fn of(info: &RunInfo) -> Self {
+    pub(crate) fn new(info: &RunInfo) -> Self {
         let kind = info.store_traits.kind;
         let has_its_prices = info.priced_store == Some(kind);
         let is_elsewhere =
@@ -64,7 +64,7 @@ impl RunContext {
             store: info.store_traits,
             region: info.region.clone(),
             other_region: info.region.clone().filter(|_| is_elsewhere),
-            topic: KafkaTopic::of(info),
+            topic: KafkaTopic::new(info),
             key_bytes: info.mean_key_bytes(),
             compresses: match &info.kafka {
                 Some(kafka) => codec(kafka).is_some(),

@@ -61,8 +61,9 @@ impl Cost {
         let seconds = usage.seconds.max(1e-9);
         let traffic = Traffic {
             loads: Loads {
-                commits: Load::of(usage.producer, seconds) + Load::of(usage.checkpoints, seconds),
-                finding_commits: Load::of(usage.consumer, seconds),
+                commits: Load::per_second(usage.producer, seconds)
+                    + Load::per_second(usage.checkpoints, seconds),
+                finding_commits: Load::per_second(usage.consumer, seconds),
                 ..Loads::default()
             },
             messages: usage.messages as f64 / seconds,

@@ -102,7 +102,7 @@ pub(crate) fn interval_in_words(bounds: &Bounds) -> String {
 /// the lower one is mirrored at the measured value, or a short run would differ from no slower one.
 pub(super) fn differ_by_noise(a: &StepReport, b: &StepReport, percentile: f64) -> bool {
     let ends = |step: &StepReport| {
-        let (bounds, seconds) = (step.bounds(percentile)?, Figure::Percentile(percentile).of(step).ok()?);
+        let (bounds, seconds) = (step.bounds(percentile)?, Figure::Percentile(percentile).value(step).ok()?);
         let mirrored_us = || ((seconds * 1e6).powi(2) / bounds.low_us as f64) as u64;
         (bounds.low_us > 0).then(|| (bounds.low_us, bounds.high_us.unwrap_or_else(mirrored_us)))
     };

@@ -83,7 +83,7 @@ impl Figure {
     }
 
     /// Its value in its unit, or why there is no meaningful one.
-    pub(super) fn of(self, step: &StepReport) -> Result<f64, String> {
+    pub(super) fn value(self, step: &StepReport) -> Result<f64, String> {
         let latency = || step.consumer.latency.as_ref().ok_or("nothing was measured");
         let seconds = |us: f64| us / 1e6;
         Ok(match self {

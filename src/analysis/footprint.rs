@@ -22,7 +22,7 @@ pub(crate) struct Stored {
 
 impl Stored {
     /// From the data files and the log entries of one second.
-    pub(super) fn of(files: Self, entries: Self, retention_seconds: Option<f64>) -> Self {
+    pub(super) fn retained(files: Self, entries: Self, retention_seconds: Option<f64>) -> Self {
         let entry_seconds = retention_seconds.unwrap_or(MONTH_SECONDS);
         let file_seconds =
             retention_seconds.map_or(MONTH_SECONDS, |kept| kept + DELETED_FILE_RETENTION.as_f64());
@@ -74,8 +74,9 @@ pub(crate) struct Footprint {
 impl Footprint {
     pub(crate) fn new(step: &StepReport, deployment: &Deployment) -> Self {
         let billed = Traffic::billed(step, deployment);
-        let stored = Stored::of(billed.files, billed.entries, deployment.retention.map(Seconds::as_f64));
-        Self { load: Traffic::of(step).load(), stored: stored + deployment.checkpoints(&billed) }
+        let stored =
+            Stored::retained(billed.files, billed.entries, deployment.retention.map(Seconds::as_f64));
+        Self { load: Traffic::measured(step).load(), stored: stored + deployment.checkpoints(&billed) }
     }
 }
 
@@ -88,10 +89,10 @@ mod tests {
         let (files, entries) = (Stored { bytes: 1000.0, objects: 3.0 }, Stored { bytes: 10.0, objects: 1.0 });
         let week = Some(7.0 * 86_400.0);
         assert_eq!(
-            Stored::of(files, entries, week),
+            Stored::retained(files, entries, week),
             Stored { bytes: 8070.0 * 86_400.0, objects: 31.0 * 86_400.0 }
         );
         assert_eq!(Stored::when(week), "at a retention of 7 d");
-        assert_eq!(Stored::of(files, entries, None).count(), "10.5 million");
+        assert_eq!(Stored::retained(files, entries, None).count(), "10.5 million");
     }
 }

@@ -26,13 +26,13 @@ pub(super) enum Preference {
     Latest,
 }
 
-/// Like [`RateResult::of_directory`], with the rate at which the bench was interrupted.
+/// Like [`RateResult::read_directory`], with the rate at which the bench was interrupted.
 pub(super) fn rates_and_notes(
     directory: &Path,
     upgrade: Upgrade,
     prefers: Preference,
 ) -> Result<(Vec<RateResult>, Vec<String>), String> {
-    let finished = RateResult::of_directory(directory, upgrade);
+    let finished = RateResult::read_directory(directory, upgrade);
     let Some(cut) = RateResult::interrupted_in(directory) else { return finished };
     let is_of_its_bench = |rates: &[RateResult]| rates.iter().any(|rate| rate.run.begun == cut.run.begun);
     let is_latest = |rates: &[RateResult]| {
@@ -70,7 +70,7 @@ pub(super) fn with_interrupted(directory: &Path, upgrade: Upgrade) -> Result<Vec
         unfinished.filter_map(|path| Some((RateResult::interrupted_in(&path)?.run.begun, path))).max();
     let Some((begun, interrupted)) = latest else { return result_directories(directory) };
     let Ok(mut directories) = result_directories(directory) else { return Ok(vec![interrupted]) };
-    if RateResult::of_directory(&directories[0], upgrade)?.0.iter().any(|rate| rate.run.begun == begun) {
+    if RateResult::read_directory(&directories[0], upgrade)?.0.iter().any(|rate| rate.run.begun == begun) {
         directories.push(interrupted);
     }
     Ok(directories)

@@ -32,7 +32,7 @@ pub(crate) struct KafkaCost {
 }
 
 impl KafkaTopic {
-    pub(super) fn of(info: &RunInfo) -> Self {
+    pub(super) fn new(info: &RunInfo) -> Self {
         let kept = info.run.retention.retention.map(|kept| kept.as_f64());
         Self {
             prices: info.kafka_prices.clone(),

@@ -143,7 +143,7 @@ impl RateResult {
     ///
     /// # Errors
     /// When there are none, or a file can't be read, on one line.
-    pub(crate) fn of_directory(
+    pub(crate) fn read_directory(
         directory: &Path,
         upgrade: Upgrade,
     ) -> Result<(Vec<Self>, Vec<String>), String> {
@@ -206,7 +206,7 @@ impl RateResult {
 
     /// The first setting that keeps a rate of `info` from being of the same sweep.
     pub(crate) fn differs_from(&self, info: &RunInfo) -> Option<String> {
-        differing(&[self.settings(), Settings::planned(info)], Settings::of_sweep).pop_first()
+        differing(&[self.settings(), Settings::planned(info)], Settings::retain_sweep_wide).pop_first()
     }
 
     /// Whether the files exist that a report needs, and with `raw` the one that has every message.
@@ -228,6 +228,7 @@ impl RateResult {
 fn mixed_setting(results: &[RateResult]) -> Option<String> {
     let is_resumed = results.windows(2).any(|two| two[0].run.version != two[1].run.version);
     let undated = results.iter().filter(|result| result.run.begun.is_empty());
-    let mixed = differing(&Vec::from_iter(undated.map(RateResult::settings)), Settings::of_sweep).pop_first();
+    let mixed = differing(&Vec::from_iter(undated.map(RateResult::settings)), Settings::retain_sweep_wide)
+        .pop_first();
     mixed.or_else(|| is_resumed.then(|| "version".to_owned()))
 }

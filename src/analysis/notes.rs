@@ -17,13 +17,13 @@ pub(crate) fn notes(step: &StepReport) -> Vec<String> {
     }));
     notes.extend(counted(step.unsent, "messages were planned and not sent"));
     notes.extend(losses(step).chain(step.kafka_limits.quota()).chain(obstacles(step)));
-    notes.extend(of_each_group(step, |consumer| Vec::from_iter(waiting(consumer, true))));
+    notes.extend(per_group(step, |consumer| Vec::from_iter(waiting(consumer, true))));
     notes
 }
 
 /// The messages that were lost, duplicated, reordered or unreadable.
 pub(super) fn losses(step: &StepReport) -> impl Iterator<Item = String> {
-    of_each_group(step, |consumer| {
+    per_group(step, |consumer| {
         let counts = [
             counted(consumer.lost(), "committed messages were lost"),
             counted(consumer.lost_files, "data files could not be read"),
@@ -42,7 +42,7 @@ pub(super) fn losses(step: &StepReport) -> impl Iterator<Item = String> {
 
 /// What added to the latency, or distorts it.
 pub(super) fn obstacles(step: &StepReport) -> impl Iterator<Item = String> {
-    let of_consumers = of_each_group(step, |consumer| {
+    let of_consumers = per_group(step, |consumer| {
         let early =
             counted(consumer.negative_latencies, "messages seem to have come before they were due (clock)");
         early.into_iter().chain(waiting(consumer, false)).collect()
@@ -62,10 +62,7 @@ fn waiting(consumer: &ConsumerSummary, idle: bool) -> Option<String> {
 }
 
 /// The notes on all consumers or, if there are several subscriptions, on those of each.
-fn of_each_group(
-    step: &StepReport,
-    notes: fn(&ConsumerSummary) -> Vec<String>,
-) -> std::vec::IntoIter<String> {
+fn per_group(step: &StepReport, notes: fn(&ConsumerSummary) -> Vec<String>) -> std::vec::IntoIter<String> {
     match &step.subscriptions[..] {
         [] | [_] => notes(&step.consumer),
         several => Vec::from_iter(several.iter().flat_map(|one| {

@@ -83,7 +83,7 @@ impl Replay {
     pub(crate) const BYTES_PER_SECOND: f64 = 100e6;
 
     /// From the objects that the producers of all `tables` write in a second.
-    fn of(written: Stored, kept_seconds: f64, tables: f64, prices: &Prices) -> Self {
+    fn new(written: Stored, kept_seconds: f64, tables: f64, prices: &Prices) -> Self {
         let (gets, bytes) = (written.objects * kept_seconds, written.bytes * kept_seconds);
         let seconds = (gets / Self::GETS_PER_SECOND).max(bytes / Self::BYTES_PER_SECOND) / tables;
         let usd = prices.usd_per_second(Load { gets, bytes_received: bytes, ..Load::default() });
@@ -119,7 +119,7 @@ impl Plan {
     ///
     /// # Errors
     /// If the plan depends on the store, or no data file can be encoded. The text is one line.
-    pub(crate) fn of(
+    pub(crate) fn new(
         info: &RunInfo,
         records: Option<&Records>,
         rates: &[Rate],
@@ -147,7 +147,7 @@ impl Plan {
             commit_seconds,
             average_rate: info.average_rate,
             has_kms: info.kms_per_million.is_some(),
-            kafka: KafkaTopic::of(info),
+            kafka: KafkaTopic::new(info),
             preload_usd: preload_puts as f64 * info.prices.put_list_per_million / 1e6,
             retention_seconds: info.run.retention.retention.map(Seconds::as_f64),
         })
@@ -198,15 +198,15 @@ impl Planner<'_> {
                 .savings(billed[0], Deployment::most_traffic, billed_rate, spare)
                 .first()
                 .copied(),
-            stored: Stored::of(files, entries, kept_seconds),
+            stored: Stored::retained(files, entries, kept_seconds),
             checkpoints: deployment.checkpoints(&billed[0]),
-            replay: Replay::of(
+            replay: Replay::new(
                 files + entries,
                 kept_seconds.unwrap_or(MONTH_SECONDS),
                 deployment.tables.into(),
                 &info.prices,
             ),
-            kafka: KafkaTopic::of(info).cost(
+            kafka: KafkaTopic::new(info).cost(
                 files
                     .bytes
                     .min(billed_rate.per_second() * (info.mean_message_bytes() + info.mean_key_bytes())),
@@ -271,7 +271,7 @@ fn file_bytes(info: &RunInfo, records: Option<&Records>, rate: Rate, messages: u
         match records {
             None => batch.push_with(|values| payload.write(due_us, values)),
             Some(records) => {
-                batch.push(records.of_message(number));
+                batch.push(records.message_at(number));
                 batch.push_due_us(due_us);
             }
         }

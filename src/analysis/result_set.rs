@@ -36,7 +36,7 @@ impl Sweep {
     ) -> Result<Self, String> {
         let (rates, notes) = rates_and_notes(directory, upgrade, prefers)?;
         // If a sweep was resumed with another objective, its highest rate has the later one.
-        let context = rates.last().map(|rate| RunContext::of(&rate.run));
+        let context = rates.last().map(|rate| RunContext::new(&rate.run));
         let context =
             context.ok_or_else(|| format!("{} has no results of `s3mq bench`", directory.display()))?;
         Ok(Self { name, set, colour: 0, rates, context, notes })
@@ -84,18 +84,19 @@ pub(crate) enum Kind {
 
 impl Kind {
     /// `sets` has the directories of `sweeps`, grouped as they were given.
-    fn of(sets: &[Vec<PathBuf>], sweeps: &[Sweep]) -> Result<Self, String> {
+    fn detect(sets: &[Vec<PathBuf>], sweeps: &[Sweep]) -> Result<Self, String> {
         let are_alike = |sweeps: &[Sweep], reduce| {
             differing(&Vec::from_iter(sweeps.iter().map(|sweep| sweep.rates[0].settings())), reduce)
                 .is_empty()
         };
-        let are_runs = |sweeps: &[Sweep]| sweeps.len() > 1 && are_alike(sweeps, Settings::of_figures);
+        let are_runs = |sweeps: &[Sweep]| sweeps.len() > 1 && are_alike(sweeps, Settings::retain_comparable);
         let intervals: BTreeSet<_> = sweeps.iter().map(|sweep| sweep.context.commits_name()).collect();
         let rates: BTreeSet<_> = sweeps.iter().flat_map(Sweep::steps).map(|step| step.rate).collect();
         let has_one_objective =
             sweeps.windows(2).all(|two| two[0].context.objective == two[1].context.objective);
-        let is_tuning =
-            rates.len() == 1 && intervals.len() == sweeps.len() && are_alike(sweeps, Settings::of_tuning);
+        let is_tuning = rates.len() == 1
+            && intervals.len() == sweeps.len()
+            && are_alike(sweeps, Settings::retain_untuned);
         Ok(match (sets, sweeps) {
             ([set], [sweep]) => {
                 let attempts = Attempt::read_all(&set[0])?;
@@ -114,7 +115,7 @@ impl Kind {
             ([_], _) if are_runs(sweeps) && has_one_objective => Self::Runs,
             ([before, _], _) if are_runs(&sweeps[..before.len()]) && are_runs(&sweeps[before.len()..]) => {
                 let (before, after) = sweeps.split_at(before.len());
-                Comparison::of(&RunSet::of_sweeps(before), &RunSet::of_sweeps(after), &[])
+                Comparison::new(&RunSet::from_sweeps(before), &RunSet::from_sweeps(after), &[])
                     .map_or(Self::SideBySide, Self::Comparison)
             }
             _ => Self::SideBySide,
@@ -139,25 +140,25 @@ impl ResultSet {
             .iter()
             .map(|directory| with_interrupted(directory, upgrade))
             .collect::<Result<Vec<_>, _>>()?;
-        Self::of_sets(given, &sets, upgrade, Preference::Finished)
+        Self::from_sets(given, &sets, upgrade, Preference::Finished)
     }
 
     /// Reads the results that one command wrote to `directories`, in or below `output_dir`.
     ///
     /// # Errors
     /// When they can't be read, on one line.
-    pub(crate) fn of_command(
+    pub(crate) fn from_command(
         output_dir: &Path,
         directories: &[PathBuf],
         upgrade: Upgrade,
         is_partial: bool,
     ) -> Result<Self, String> {
         let prefers = if is_partial { Preference::Latest } else { Preference::Finished };
-        let study = Self::of_sets(&[output_dir.to_owned()], &[directories.to_vec()], upgrade, prefers)?;
+        let study = Self::from_sets(&[output_dir.to_owned()], &[directories.to_vec()], upgrade, prefers)?;
         Ok(Self { is_partial: is_partial || study.is_partial, ..study })
     }
 
-    fn of_sets(
+    fn from_sets(
         given: &[PathBuf],
         sets: &[Vec<PathBuf>],
         upgrade: Upgrade,
@@ -170,7 +171,7 @@ impl ResultSet {
                 sweeps.push(Sweep::read(directory, name, set.clone(), upgrade, prefers)?);
             }
         }
-        let kind = Kind::of(sets, &sweeps)?;
+        let kind = Kind::detect(sets, &sweeps)?;
         if let (Kind::Transports, [store, kafka]) = (&kind, sweeps.as_mut_slice()) {
             if kafka.first().has_store() {
                 std::mem::swap(store, kafka);
@@ -204,13 +205,13 @@ impl ResultSet {
         };
         let is_named = sweeps.len() > 1 || matches!(self.kind, Kind::Tuning);
         let sides = Vec::from_iter(sweeps.iter().map(|sweep| sweep.side(is_named.then(|| name(sweep)))));
-        let answer = sides.iter().find_map(Answer::of_loss).or_else(|| match &self.kind {
-            Kind::Sweep => Answer::of_sweep(sides.first()?),
-            Kind::Capacity(found) => Answer::of_capacity(sides.first()?, *found),
-            Kind::Tuning => Answer::of_tuning(sweeps, &sides),
-            Kind::Runs => Answer::of_runs(sweeps),
-            Kind::Comparison(comparison) => Answer::of_comparison(sweeps, comparison),
-            Kind::Transports => Answer::of_transports(sides.first()?, sides.last()?)
+        let answer = sides.iter().find_map(Answer::from_loss).or_else(|| match &self.kind {
+            Kind::Sweep => Answer::from_sweep(sides.first()?),
+            Kind::Capacity(found) => Answer::from_capacity(sides.first()?, *found),
+            Kind::Tuning => Answer::from_tuning(sweeps, &sides),
+            Kind::Runs => Answer::from_runs(sweeps),
+            Kind::Comparison(comparison) => Answer::from_comparison(sweeps, comparison),
+            Kind::Transports => Answer::from_transports(sides.first()?, sides.last()?)
                 .or_else(|| Answer::side_by_side(sweeps, &sides)),
             Kind::SideBySide => Answer::side_by_side(sweeps, &sides),
         });

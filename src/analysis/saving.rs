@@ -234,7 +234,7 @@ mod tests {
     use crate::model::tests::info_of;
 
     fn planned(info: &RunInfo, rate: &str) -> Option<Saving> {
-        Plan::of(info, None, &[rate.parse().unwrap()], 1, &defaults(), true).unwrap().rates[0].saving
+        Plan::new(info, None, &[rate.parse().unwrap()], 1, &defaults(), true).unwrap().rates[0].saving
     }
 
     #[test]
@@ -277,7 +277,7 @@ mod tests {
             let groups = "--subscription a,b --subscription-type key_shared --consumers 2 --lease-seconds 45";
             let timing = "--ack-interval-ms 5000 --autocommit-duration-ms 500 --group-commit=false";
             let info = info_of(&format!("--producers {producers} --arrival burst {groups} {timing}"));
-            Plan::of(&info, None, &["1500".parse().unwrap()], 1, &defaults(), true).unwrap().rates.remove(0)
+            Plan::new(&info, None, &["1500".parse().unwrap()], 1, &defaults(), true).unwrap().rates.remove(0)
         };
         let (before, after) = (plan(3), plan(2));
         let saving = before.saving.unwrap();

@@ -125,7 +125,7 @@ impl Search {
         self.probes.push((probe, is_met));
     }
 
-    fn of(&self, rate: Rate) -> impl Iterator<Item = (bool, bool)> {
+    fn probes_at(&self, rate: Rate) -> impl Iterator<Item = (bool, bool)> {
         self.probes
             .iter()
             .filter(move |(probe, _)| probe.rate == rate)
@@ -135,10 +135,10 @@ impl Search {
     /// Whether a rate has failed. If it had long runs, the last one decides. Otherwise it takes two failed short runs, so
     /// that a single stall of the store doesn't end the search.
     fn is_missed(&self, rate: Rate) -> bool {
-        let long = self.of(rate).filter(|(is_long, _)| *is_long).last();
+        let long = self.probes_at(rate).filter(|(is_long, _)| *is_long).last();
         match long {
             Some((_, is_met)) => !is_met,
-            None => !self.of(rate).any(|(_, is_met)| is_met) && self.of(rate).count() > 1,
+            None => !self.probes_at(rate).any(|(_, is_met)| is_met) && self.probes_at(rate).count() > 1,
         }
     }
 
@@ -154,10 +154,10 @@ impl Search {
     /// The result so far; `None` if no rate has met the objective.
     pub(crate) fn found(&self) -> Option<Found> {
         let missed = self.missed();
-        let is_met = |rate: &Rate| self.of(*rate).any(|(_, is_met)| is_met);
+        let is_met = |rate: &Rate| self.probes_at(*rate).any(|(_, is_met)| is_met);
         let rate =
             self.rates().filter(|rate| missed.is_none_or(|missed| *rate < missed)).filter(is_met).max()?;
-        let is_confirmed = self.of(rate).any(|probe| probe == (true, true));
+        let is_confirmed = self.probes_at(rate).any(|probe| probe == (true, true));
         Some(Found { rate, is_confirmed, missed })
     }
 
@@ -165,7 +165,7 @@ impl Search {
     pub(crate) fn next(&self) -> Option<Probe> {
         let short = |rate| Some(Probe { rate, is_long: false });
         let Some(&(last, is_met)) = self.probes.last() else { return short(self.first) };
-        if !is_met && !last.is_long && self.of(last.rate).count() == 1 {
+        if !is_met && !last.is_long && self.probes_at(last.rate).count() == 1 {
             return Some(last);
         }
         let confirmations = self.probes.iter().filter(|(probe, _)| probe.is_long).count();

@@ -59,16 +59,16 @@ impl Settings {
     }
 
     /// Leaves out what may differ between the rates of a sweep, one that was resumed included.
-    pub(super) fn of_sweep(&mut self) {
-        self.of_any_build();
+    pub(super) fn retain_sweep_wide(&mut self) {
+        self.clear_build_details();
         // It follows from other settings, which the user knows better.
         self.info.run.measured_seconds = 0.0;
         self.server = None;
     }
 
     /// Leaves out what has no effect on the figures.
-    pub(super) fn of_figures(&mut self) {
-        self.of_any_build();
+    pub(super) fn retain_comparable(&mut self) {
+        self.clear_build_details();
         let info = &mut self.info;
         (info.broker_usd_per_month, info.tags) = Default::default();
         info.run.percentiles = defaults();
@@ -79,8 +79,8 @@ impl Settings {
     }
 
     /// Also leaves out the commit interval, and the settings that follow from it.
-    pub(super) fn of_tuning(&mut self) {
-        self.of_figures();
+    pub(super) fn retain_untuned(&mut self) {
+        self.retain_comparable();
         let RunInfo { run, poll_interval_ms, until_decided, .. } = &mut self.info;
         // The run that confirms an interval is longer.
         (run.seconds_to_stream, *until_decided) = (MAX_UNTIL_DECIDED, false);
@@ -88,7 +88,7 @@ impl Settings {
         (*poll_interval_ms, run.warmup_seconds, run.measured_seconds) = Default::default();
     }
 
-    fn of_any_build(&mut self) {
+    fn clear_build_details(&mut self) {
         let info = &mut self.info;
         (info.begun, info.version, info.deltalake_version, info.objective) = Default::default();
         if let Some(kafka) = &mut info.kafka {
@@ -170,7 +170,7 @@ mod tests {
             Settings::planned(&RunInfo { kafka: serde_json::from_value(kafka).unwrap(), ..info_of("") })
         };
         let later = |more| of("2.17", &[&crate::model::kafka::LATER_DEFAULTS[..], &[more]].concat());
-        let differs = |runs: &[Settings]| Vec::from_iter(differing(runs, Settings::of_figures));
+        let differs = |runs: &[Settings]| Vec::from_iter(differing(runs, Settings::retain_comparable));
         let both = [of("2.16", &[]), later(("batch.size", "16384"))];
         assert_eq!(differs(&both), [""; 0]);
         assert_eq!(differs(&[later((STICKY_MS, "10")), later((STICKY_MS, "200"))]), [""; 0]);
@@ -195,17 +195,17 @@ mod tests {
             |other: &Settings, reduce| Vec::from_iter(differing(&[base.clone(), other.clone()], reduce));
         let mut later = of("--percentiles 50", "s3mq/0.2.0");
         later.info.version = "0.2.0".to_owned();
-        assert!(differs(&later, Settings::of_figures).is_empty());
-        assert_eq!(differs(&later, Settings::of_sweep), ["percentiles"]);
-        assert_eq!(differs(&of("", "MinIO"), Settings::of_figures), ["store_server"]);
+        assert!(differs(&later, Settings::retain_comparable).is_empty());
+        assert_eq!(differs(&later, Settings::retain_sweep_wide), ["percentiles"]);
+        assert_eq!(differs(&of("", "MinIO"), Settings::retain_comparable), ["store_server"]);
 
         let mut faster = of("--autocommit-duration-ms 100 --keys 5", "s3mq/0.1.0");
         assert_eq!(
-            differs(&faster, Settings::of_figures),
+            differs(&faster, Settings::retain_comparable),
             ["autocommit_duration_ms", "keys", "poll_interval_ms"]
         );
-        assert_eq!(differs(&faster, Settings::of_tuning), ["keys"]);
+        assert_eq!(differs(&faster, Settings::retain_untuned), ["keys"]);
         faster.missing.settings.push("keys");
-        assert!(differs(&faster, Settings::of_tuning).is_empty());
+        assert!(differs(&faster, Settings::retain_untuned).is_empty());
     }
 }

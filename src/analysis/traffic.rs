@@ -22,10 +22,10 @@ pub(crate) struct Traffic {
 
 impl Traffic {
     /// The steady state of a rate. A process that had too few batches to show one counts with its whole run.
-    pub(crate) fn of(step: &StepReport) -> Self {
+    pub(crate) fn measured(step: &StepReport) -> Self {
         let (producer, seconds) = (&step.producer, step.producer.sending_seconds.max(1e-9));
         let mut loads = step.loads.unwrap_or_else(|| loads_by_role(step, seconds));
-        loads.commits = loads.commits + Load::of(&producer.checkpoint_requests, seconds);
+        loads.commits = loads.commits + Load::per_second(&producer.checkpoint_requests, seconds);
 
         // One commit of each producer ends its stream.
         let commits = producer.commits.saturating_sub(step.producers.len() as u64);
@@ -53,7 +53,7 @@ impl Traffic {
 
     /// The same at the average rate, if that is lower.
     pub(super) fn billed(step: &StepReport, deployment: &Deployment) -> Self {
-        let (ran, deployment) = (Self::of(step), deployment.paced_like(step));
+        let (ran, deployment) = (Self::measured(step), deployment.paced_like(step));
         match deployment.billed_rate(step.rate) {
             rate if rate == step.rate => ran,
             rate => ran.changed((&deployment, step.rate), (&deployment, rate)),
@@ -123,7 +123,7 @@ impl Traffic {
 
 /// For older results, whose sums are right and whose parts are not: they don't say what a role's requests were for.
 fn loads_by_role(step: &StepReport, seconds: f64) -> Loads {
-    let load = |steady: Option<Load>, all| steady.unwrap_or_else(|| Load::of(all, seconds));
+    let load = |steady: Option<Load>, all| steady.unwrap_or_else(|| Load::per_second(all, seconds));
     let producers = step.producers.iter().map(|process| &process.account.summary);
     let consumers = step.consumers.iter().map(|process| &process.account.summary);
     let all: Load = consumers.map(|one| load(one.steady_load, &one.running_requests)).sum();

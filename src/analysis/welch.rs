@@ -26,7 +26,7 @@ pub(crate) struct LogRatio {
 
 impl LogRatio {
     /// The ratio of `after` to `before`. `None` unless each has at least two values, all of them above 0.
-    pub(crate) fn of(before: &[f64], after: &[f64]) -> Option<Self> {
+    pub(crate) fn new(before: &[f64], after: &[f64]) -> Option<Self> {
         let [(before, before_variance), (after, after_variance)] = [moments(before)?, moments(after)?];
         let variance = before_variance.of_mean + after_variance.of_mean;
         let part = |one: &Variance| one.of_mean.powi(2) / one.degrees_of_freedom;
@@ -112,7 +112,7 @@ mod tests {
     #[test]
     fn it_is_what_scipy_computes() {
         let (before, after) = ([50.0, 52.0, 51.0, 49.0, 53.0], [55.0, 57.0, 61.0, 54.0, 58.0]);
-        let ratio = LogRatio::of(&before, &after).unwrap();
+        let ratio = LogRatio::new(&before, &after).unwrap();
         let close = |a: f64, b: f64| assert!((a - b).abs() < 1e-6, "{a} {b}");
         close(ratio.ratio(), EXPECTED[0]);
         close(ratio.degrees_of_freedom, EXPECTED[1]);
@@ -128,15 +128,15 @@ mod tests {
 
     #[test]
     fn sets_without_any_spread_are_still_compared() {
-        let same = LogRatio::of(&[10.0; 5], &[10.0; 5]).unwrap();
+        let same = LogRatio::new(&[10.0; 5], &[10.0; 5]).unwrap();
         assert!(same.p_value(0.01) > 0.9);
-        assert!(LogRatio::of(&[10.0; 5], &[11.0; 5]).unwrap().p_value(0.01) < 1e-6);
+        assert!(LogRatio::new(&[10.0; 5], &[11.0; 5]).unwrap().p_value(0.01) < 1e-6);
     }
 
     #[test]
     fn what_has_no_ratio_is_not_compared() {
-        assert!(LogRatio::of(&[1.0], &[1.0, 2.0]).is_none());
-        assert!(LogRatio::of(&[0.0, 1.0], &[1.0, 2.0]).is_none());
+        assert!(LogRatio::new(&[1.0], &[1.0, 2.0]).is_none());
+        assert!(LogRatio::new(&[0.0, 1.0], &[1.0, 2.0]).is_none());
     }
 
     #[test]

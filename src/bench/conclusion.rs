@@ -18,7 +18,8 @@ impl Session {
         if self.directories.is_empty() {
             return Ok(None);
         }
-        let mut study = ResultSet::of_command(&self.output_dir, &self.directories, self.upgrade, is_partial)?;
+        let mut study =
+            ResultSet::from_command(&self.output_dir, &self.directories, self.upgrade, is_partial)?;
         // Rates that were kept may have been run with another objective.
         study.sweeps.iter_mut().for_each(|sweep| sweep.context.objective = objective.to_vec());
         Ok(Some(study))

@@ -105,7 +105,7 @@ impl RoleProcess {
 pub(super) struct Roles(pub(super) Vec<RoleProcess>);
 
 impl Roles {
-    pub(super) fn of(&self, kind: Kind) -> impl Iterator<Item = &RoleProcess> {
+    pub(super) fn with_kind(&self, kind: Kind) -> impl Iterator<Item = &RoleProcess> {
         self.0.iter().filter(move |process| process.kind == kind)
     }
 
@@ -116,7 +116,7 @@ impl Roles {
 
     /// Whether producers were started, and all of them have ended.
     pub(super) fn have_sent(&self) -> bool {
-        let mut producers = self.of(Kind::Producer).peekable();
+        let mut producers = self.with_kind(Kind::Producer).peekable();
         producers.peek().is_some() && producers.all(|producer| producer.has_ended)
     }
 
@@ -146,14 +146,14 @@ impl Roles {
 
     /// The number of messages that every group has received.
     pub(super) fn received(&self) -> u64 {
-        had_by_all(self.of(Kind::Consumer).map(|consumer| (consumer.assignment, consumer.messages)))
+        had_by_all(self.with_kind(Kind::Consumer).map(|consumer| (consumer.assignment, consumer.messages)))
     }
 
     /// The lateness of each table's commits for each group.
     pub(super) fn lateness(&self, run: &RunArgs) -> Vec<Lateness> {
         let new = || Lateness::new(run.commit.interval(), run.arrival.arrival != Arrival::Uniform);
         let mut all = BTreeMap::new();
-        for consumer in self.of(Kind::Consumer) {
+        for consumer in self.with_kind(Kind::Consumer) {
             let lateness = all.entry(consumer.assignment).or_insert_with(new);
             consumer.commits.iter().for_each(|&commit| lateness.add(commit));
         }
@@ -165,7 +165,7 @@ impl Roles {
         let RoleProcess { lost_lease, assignment, .. } = &self.0[index];
         lost_lease.is_some()
             && self
-                .of(Kind::Consumer)
+                .with_kind(Kind::Consumer)
                 .any(|other| other.assignment == *assignment && other.lost_lease.is_none())
     }
 

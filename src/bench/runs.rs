@@ -102,7 +102,7 @@ pub(super) fn resume(config: &mut Config, upgrade: Upgrade) -> Result<Vec<StepRe
     if rates_in(directory).is_empty() {
         return Ok(Vec::new());
     }
-    let (finished, _) = RateResult::of_directory(directory, upgrade).map_err(Failure::usage)?;
+    let (finished, _) = RateResult::read_directory(directory, upgrade).map_err(Failure::usage)?;
     let finished: Vec<_> =
         finished.into_iter().filter(|result| config.rates.contains(&result.result.rate)).collect();
     if let Some(setting) = finished.iter().find_map(|result| result.differs_from(&config.info)) {

@@ -44,8 +44,8 @@ pub(crate) fn config_of(flags: &str, directory: &Path) -> Config {
 
 /// All findings and tables of these rates.
 fn everything(info: &RunInfo, steps: &[StepReport]) -> String {
-    let answer = Answer::from_steps(&Vec::from_iter(steps), &RunContext::of(info));
-    format!("{answer}\n{}", output::findings::of_sweep(info, steps))
+    let answer = Answer::from_steps(&Vec::from_iter(steps), &RunContext::new(info));
+    format!("{answer}\n{}", output::findings::render_sweep(info, steps))
 }
 
 /// Returns the finished rates, and the error or an empty text.

@@ -40,7 +40,7 @@ pub(crate) async fn run(
     }
     .await;
     let steps = Vec::from_iter(tried.into_iter().filter_map(|one| one.step));
-    let objective = RunContext::of(&session.config().info).objective;
+    let objective = RunContext::new(&session.config().info).objective;
     let concluded = session.study(&objective, ran.is_err()).and_then(|study| {
         let Some(study) = study else { return Ok(false) };
         let best = cheapest(&study.sweeps)
@@ -92,7 +92,7 @@ impl Candidate {
         let info = &self.config.info;
         let length =
             if info.until_decided { ", until it is decided (--max-seconds limits that)" } else { "" };
-        session.console.note(&format!("commit interval {}{length}", RunContext::of(info).commits_name()));
+        session.console.note(&format!("commit interval {}{length}", RunContext::new(info).commits_name()));
         let mut finished = Vec::new();
         let ran = session.sweep(&self.config, &mut finished).await;
         self.step = finished.pop().or(self.step.take());
@@ -102,7 +102,7 @@ impl Candidate {
 
 /// Runs the cheapest interval that may meet the objective until that is decided, and the next if it doesn't.
 async fn confirm(session: &mut Session, tried: &mut [Candidate], max: Seconds) -> Result<(), Failure> {
-    let (context, run) = (RunContext::of(&session.config().info), &session.config().info.run);
+    let (context, run) = (RunContext::new(&session.config().info), &session.config().info.run);
     // A lossy run outweighs any choice, and its files must stay.
     let is_lossy = tried.iter().flat_map(|one| &one.step).any(|step| refuse_lossy(step).is_err());
     if context.objective.is_empty()

@@ -88,7 +88,7 @@ pub(super) fn plan(args: Args) -> Result<Exit, Failure> {
     setup.info.objective = args.objective.all().iter().map(Assertion::to_text).collect();
     duration::check("", &[], &rates, &setup.info.run)?;
     let (records, is_embedded) = (setup.args.records()?, setup.args.is_embedded());
-    let plan = Plan::of(&setup.info, records.as_ref(), &rates, args.repeat, &setup.args.output, is_embedded);
+    let plan = Plan::new(&setup.info, records.as_ref(), &rates, args.repeat, &setup.args.output, is_embedded);
     let plan = plan.map_err(Failure::usage)?;
     if setup.args.output.json {
         console::keep_stdout_for_json();

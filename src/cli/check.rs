@@ -98,7 +98,7 @@ async fn check_store(args: Args) -> Result<Exit, Failure> {
 /// What follows from the round trips.
 fn findings(trips: &[RoundTrip], why_no_notifications: Option<String>) -> Option<Vec<String>> {
     let us = |trip: Trip, percentile| Some(trip.among(trips)?.percentile_us(percentile));
-    let floor_ms = floor::of(trips)? as f64 / 1e3;
+    let floor_ms = floor::floor_us(trips)? as f64 / 1e3;
     let floor =
         format!("floor: a message waits for its commit, then {floor_ms:.2} ms for two PUTs and two GETs");
     // Not every GET meets the lock, so the median may hide it.

@@ -55,7 +55,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     if !args.force {
         refuse(&before.unlike(&after)).map_err(Failure::usage)?;
     }
-    let text = if args.markdown { markdown::of_comparison } else { findings::of_comparison };
+    let text = if args.markdown { markdown::render_comparison } else { findings::render_comparison };
     compare(&before, &after, &args.fail_on, text)?;
     Ok(Exit::Ok)
 }
@@ -80,7 +80,7 @@ fn compare(
     limits: &[Limit],
     text: fn(&Comparison) -> String,
 ) -> Result<(), Failure> {
-    let comparison = Comparison::of(before, after, limits).map_err(Failure::usage)?;
+    let comparison = Comparison::new(before, after, limits).map_err(Failure::usage)?;
     say(text(&comparison).trim_end());
     comparison.failures.iter().for_each(|failure| log(failure));
     match comparison.failures.len() {
@@ -148,8 +148,8 @@ impl Baseline {
 
     /// Compares the results in these directories with the baseline.
     pub(super) fn compare(&self, directories: &[PathBuf]) -> Result<(), Failure> {
-        let after = RunSet::of(directories, upgrade).map_err(Failure::runtime)?;
+        let after = RunSet::read(directories, upgrade).map_err(Failure::runtime)?;
         refuse(&self.runs.unlike(&after)).map_err(Failure::runtime)?;
-        compare(&self.runs, &after, &self.limits, findings::of_comparison)
+        compare(&self.runs, &after, &self.limits, findings::render_comparison)
     }
 }

@@ -32,7 +32,7 @@ pub(super) fn run(args: Args) -> Result<Exit, Failure> {
         let log = fs::read(path).map_err(|error| Failure::usage(format!("cannot read {name}: {error}")))?;
         sum.add(&name, log).map_err(Failure::usage)?;
     }
-    let unknown = sum.of_unknown_runs();
+    let unknown = sum.unknown_runs();
     if args.logs.len() > 1 && !unknown.is_empty() {
         warn(&format!(
             "{} doesn't say of what run it is: whether store, message size and commit interval are the same isn't known",

@@ -40,8 +40,8 @@ pub(super) async fn run(mut args: Args) -> Result<Exit, Failure> {
     study.sweeps.iter().flat_map(|sweep| &sweep.notes).for_each(|note| warn(note));
     let answer = study.answer().map_err(Failure::usage)?;
     match (args.markdown, args.output) {
-        (true, Some(output)) => write_text(&output, &markdown::of_study(&study, &answer))?,
-        (true, None) => say(markdown::of_study(&study, &answer).trim_end()),
+        (true, Some(output)) => write_text(&output, &markdown::render_results(&study, &answer))?,
+        (true, None) => say(markdown::render_results(&study, &answer).trim_end()),
         (false, output) => {
             let output = output.unwrap_or_else(|| page::FILE.into());
             write_text(&output, &page::page(&study, &answer).map_err(Failure::usage)?)?;

@@ -171,7 +171,7 @@ pub(super) async fn run_child(role: String) -> Result<Exit, Failure> {
     let storage =
         StorageArgs { no_hedging: !role.info.hedging, deadlines: role.info.deadlines.requests, ..storage };
     let task = match role.kind {
-        Kind::Preload => Task::Preload(Preload::of(&role)),
+        Kind::Preload => Task::Preload(Preload::new(&role)),
         Kind::Producer => Task::Producer(role.producer()),
         Kind::Consumer => Task::Consumer(role.consumer()),
     };
@@ -185,7 +185,7 @@ pub(super) async fn run_child(role: String) -> Result<Exit, Failure> {
     };
     match &role.info.kafka {
         Some(kafka) => {
-            process.run_on_kafka(task, &Cluster::of_child(kafka).map_err(report)?, &role.topic).await
+            process.run_on_kafka(task, &Cluster::for_child(kafka).map_err(report)?, &role.topic).await
         }
         None => process.run(task, &role.topic.parse().map_err(|error| wrong(&error))?, &storage).await,
     }

@@ -54,7 +54,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let stop = signals::watch(false)?;
     // The children inherit the variables with the secrets.
     let flags = StorageArgs { bucket: Some(config.bucket.clone()), ..args.storage.clone() }.flags();
-    let cluster = names_a_cluster(&args.kafka).then(|| Cluster::of_worker(&args.kafka)).transpose()?;
+    let cluster = names_a_cluster(&args.kafka).then(|| Cluster::for_worker(&args.kafka)).transpose()?;
     let environment = cluster.iter().flat_map(Cluster::child_environment).collect();
     let launcher = Local { store: StoreFlags { flags, environment }, verbose: args.verbose };
     let connecting = connect(config, &args.run.prefix, args.storage.create_bucket, |_| {});

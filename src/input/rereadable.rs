@@ -15,7 +15,7 @@ pub(crate) enum Rereadable {
 
 impl Rereadable {
     /// The file at `path`, or a temporary copy. A copy is cut off just beyond `max_bytes`, for its reader to refuse.
-    pub(crate) fn of(path: &Path, max_bytes: u64) -> io::Result<Self> {
+    pub(crate) fn new(path: &Path, max_bytes: u64) -> io::Result<Self> {
         if let Some(real) =
             path.canonicalize().ok().filter(|real| real.is_file() && !real.starts_with("/dev/fd"))
         {

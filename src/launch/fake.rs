@@ -71,7 +71,7 @@ impl Actor {
             let files = consumer::Files::create(&role.consumer(), report).unwrap();
             consumer::run(&role.consumer(), topic, &role.anchor, &stop, files).await.map(drop)
         } else {
-            let settings = producer::Settings::of(&role.producer(), role.anchor.clone())?;
+            let settings = producer::Settings::new(&role.producer(), role.anchor.clone())?;
             let settings = producer::Settings { end: self.end.clone(), ..settings };
             let start = async { Ok(self.start_ns().await) };
             producer::run(&role.producer(), &settings, topic, &stop, start, report).await.map(drop)

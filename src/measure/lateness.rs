@@ -133,13 +133,13 @@ impl Lateness {
         let t =
             StudentsT::new(0.0, 1.0, points.len() as f64 - 2.0).ok().filter(|_| points.len() >= MIN_POINTS);
         let (Some(t), [first, .., last]) = (t, &points[..]) else { return Trend::Unknown };
-        let Fit { slope, mut residue, spread } = Fit::of(&points, |point| (point.ready, point.lateness()));
+        let Fit { slope, mut residue, spread } = Fit::new(&points, |point| (point.ready, point.lateness()));
         let is_always_above = |seconds: f64| points.iter().all(|point| point.lateness() > seconds);
         let is_slow = is_always_above(self.interval_seconds.max(SLOW_SECONDS));
         let error_rate = if is_slow { ERROR_RATE_IF_SLOW } else { ERROR_RATE } / tested as f64;
         // A store that is never idle delivers at its own pace, so uneven arrivals are no noise of the store.
         if self.has_uneven_arrivals && is_always_above(self.interval_seconds) {
-            residue = residue.min(Fit::of(&points, |point| (point.received, point.delivered)).residue);
+            residue = residue.min(Fit::new(&points, |point| (point.received, point.delivered)).residue);
         }
         let margin = t.inverse_cdf(1.0 - error_rate) * (residue / (points.len() - 2) as f64 / spread).sqrt();
         let seconds = last.ready - first.ready;
@@ -185,7 +185,7 @@ struct Fit {
 }
 
 impl Fit {
-    fn of(points: &[Commit], xy: impl Fn(&Commit) -> (f64, f64)) -> Self {
+    fn new(points: &[Commit], xy: impl Fn(&Commit) -> (f64, f64)) -> Self {
         let sum = |term: &dyn Fn(f64, f64) -> f64| -> f64 {
             points.iter().map(|point| point.messages * term(xy(point).0, xy(point).1)).sum()
         };

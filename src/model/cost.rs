@@ -76,7 +76,7 @@ impl Prices {
     /// When the name is that of the user's own machines, but doesn't give their number and price.
     pub fn named(name: &str) -> Result<Option<Self>, String> {
         if let Some(machines) = name.strip_prefix(OWN_MACHINES) {
-            return Self::of_own_machines(machines).map(Some);
+            return Self::parse_own_machines(machines).map(Some);
         }
         TABLES.iter().find(|(table, ..)| *table == name).map(|(.., text)| Self::parse(text)).transpose()
     }
@@ -87,7 +87,7 @@ impl Prices {
     }
 
     /// Parses `=4x0.35`: four machines at $0.35 an hour each.
-    fn of_own_machines(text: &str) -> Result<Self, String> {
+    fn parse_own_machines(text: &str) -> Result<Self, String> {
         let parse = || {
             let (count, usd_per_hour) = text.strip_prefix('=')?.split_once('x')?;
             Some((count.parse::<u32>().ok()?, usd_per_hour.parse::<f64>().ok()?))
@@ -135,7 +135,7 @@ impl Prices {
 
     /// What these requests cost, in dollars. DELETEs and failed attempts are free.
     pub fn of(&self, requests: &Requests) -> f64 {
-        self.usd_per_second(Load::of(requests, 1.0))
+        self.usd_per_second(Load::per_second(requests, 1.0))
     }
 
     pub(crate) fn usd_per_second(&self, load: Load) -> f64 {
@@ -225,7 +225,7 @@ pub(crate) struct PriceFile {
 }
 
 impl PriceFile {
-    pub(crate) fn of_store(prices: Prices, store: Option<StoreKind>) -> Self {
+    pub(crate) fn new(prices: Prices, store: Option<StoreKind>) -> Self {
         Self { store: Some((prices, store)), ..Self::default() }
     }
 
@@ -288,7 +288,7 @@ pub struct Load {
 
 impl Load {
     /// The mean load of requests that were sent within `seconds`.
-    pub(crate) fn of(requests: &Requests, seconds: f64) -> Self {
+    pub(crate) fn per_second(requests: &Requests, seconds: f64) -> Self {
         let mut load = Self::default();
         for row in &requests.rows {
             let billed = row.attempts.saturating_sub(row.failed) as f64;

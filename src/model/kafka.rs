@@ -170,7 +170,7 @@ impl KafkaLimits {
     }
 
     /// The client's limit, in words.
-    pub(crate) fn of_client(&self) -> Option<String> {
+    pub(crate) fn client_limit(&self) -> Option<String> {
         let ms = self.held_back_ms;
         (ms > 0).then(|| {
             format!("s3mq's client, librdkafka, held messages back for {ms} ms (docs/kafka.md#limits)")
@@ -179,7 +179,7 @@ impl KafkaLimits {
 
     /// Both limits, in words.
     pub(crate) fn in_words(&self) -> Option<String> {
-        self.of_client()
+        self.client_limit()
             .into_iter()
             .chain(self.quota())
             .reduce(|client, quota| format!("{client}, and {quota}"))
@@ -197,8 +197,8 @@ impl KafkaLimits {
 
     /// Marks a verdict as harness-bound if the client was a limit.
     pub(crate) fn mark(&self, mut verdict: Verdict) -> Verdict {
-        verdict.harness_bound |= self.of_client().is_some();
-        verdict.reasons.extend(self.of_client());
+        verdict.harness_bound |= self.client_limit().is_some();
+        verdict.reasons.extend(self.client_limit());
         verdict
     }
 }

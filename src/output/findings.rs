@@ -13,14 +13,14 @@ pub(crate) fn details(study: &ResultSet) -> String {
     let runs = Vec::from_iter(study.sweeps.iter().map(|sweep| Vec::from_iter(sweep.steps().cloned())));
     let mut parts = Vec::from_iter(matches!(study.kind, Kind::Runs).then(|| runs_table(&runs)));
     for (sweep, steps) in study.sweeps.iter().zip(&runs) {
-        parts.push(sweep.name_of(&study.sweeps, &of_sweep(&sweep.rates[0].run, steps)));
+        parts.push(sweep.name_of(&study.sweeps, &render_sweep(&sweep.rates[0].run, steps)));
         parts.push(failed(&sweep.context.objective, steps).join("\n"));
     }
     paragraphs(&parts)
 }
 
 /// The tables and notes of one sweep.
-pub(crate) fn of_sweep(info: &RunInfo, steps: &[StepReport]) -> String {
+pub(crate) fn render_sweep(info: &RunInfo, steps: &[StepReport]) -> String {
     let mut parts = vec![table(info, steps) + &process_table(&info.run, steps)];
     if steps.iter().all(StepReport::has_store) {
         parts.extend([
@@ -70,7 +70,7 @@ pub(super) fn comparison_rows(comparison: &Comparison) -> Vec<Row> {
 }
 
 /// The table of a comparison, its notes and its verdict.
-pub(crate) fn of_comparison(comparison: &Comparison) -> String {
+pub(crate) fn render_comparison(comparison: &Comparison) -> String {
     let mut text = aligned(comparison_rows(comparison).into_iter(), &["95 % interval"]);
     text.extend(comparison.notes.iter().map(|note| format!("{note}\n")));
     text + &comparison.verdict("the first set", "the second")
@@ -94,9 +94,9 @@ pub(super) fn rate_rows(sweeps: &[Sweep]) -> Vec<Row> {
         ]);
         let margin = step.uncertainty_seconds().map(|seconds| format!("{:.1}", seconds * 1e3));
         row.extend(has_fleet.then(|| ("± ms", margin.unwrap_or_default())));
-        let catch_up = CatchUp::of(step).map(|catch_up| catch_up.to_string());
+        let catch_up = CatchUp::new(step).map(|catch_up| catch_up.to_string());
         row.extend(has_pause.then(|| ("catching up", catch_up.unwrap_or_default())));
-        let requests = step.has_store().then(|| format!("{:.1}", Traffic::of(step).load().requests()));
+        let requests = step.has_store().then(|| format!("{:.1}", Traffic::measured(step).load().requests()));
         let estimate =
             || Some(format!("{:.2} + machines", sweep.context.kafka_estimate(step)?.usd_per_month()));
         let usd = step.usd_per_month().map(|usd| format!("{usd:.2}")).or_else(estimate);

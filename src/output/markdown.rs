@@ -5,7 +5,7 @@ use super::table::Row;
 use crate::analysis::{Answer, Comparison, Kind, Production, ResultSet, Sentences, Table};
 
 /// The short answer, and then all that it leaves out.
-pub(crate) fn of_study(study: &ResultSet, answer: &Answer) -> String {
+pub(crate) fn render_results(study: &ResultSet, answer: &Answer) -> String {
     let rows = match &study.kind {
         Kind::Comparison(comparison) => comparison_rows(comparison),
         _ => rate_rows(&study.sweeps),
@@ -37,7 +37,7 @@ fn indented(text: &str) -> String {
     text.split(['\n', '\r']).map(|line| format!("    {line}").trim_end().to_owned() + "\n").collect()
 }
 
-pub(crate) fn of_comparison(comparison: &Comparison) -> String {
+pub(crate) fn render_comparison(comparison: &Comparison) -> String {
     let failures = comparison.failures.iter().map(|failure| format!("failed: {failure}"));
     let notes: Vec<_> = failures.chain(comparison.notes.iter().cloned()).collect();
     document(

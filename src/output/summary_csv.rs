@@ -78,7 +78,7 @@ fn columns(info: &RunInfo, step: &StepReport) -> Vec<(String, Cell)> {
     let longest_stall = producer.store_stalls.longest_seconds.max(consumer.store_stalls.longest_seconds);
     let lists = producer.requests.attempts(Purpose::List) + consumer.requests.attempts(Purpose::List);
 
-    let catch_up = CatchUp::of(step);
+    let catch_up = CatchUp::new(step);
 
     let mut columns = vec![
         (String::from("rate"), Cell::Number(step.rate.to_string())),
@@ -181,7 +181,7 @@ fn columns(info: &RunInfo, step: &StepReport) -> Vec<(String, Cell)> {
         },
         number(
             "kafka_estimate_usd_per_month",
-            RunContext::of(info).kafka_estimate(step).map(|cost| cost.usd_per_month()),
+            RunContext::new(info).kafka_estimate(step).map(|cost| cost.usd_per_month()),
             2,
         ),
         number("bill_usd_per_month", step.bill.map(|bill| bill.usd_per_month), 2),
@@ -192,7 +192,7 @@ fn columns(info: &RunInfo, step: &StepReport) -> Vec<(String, Cell)> {
 
 /// `None` if no condition applies to the rate.
 fn objective(info: &RunInfo, step: &StepReport) -> Option<&'static str> {
-    let objective = RunContext::of(info).objective;
+    let objective = RunContext::new(info).objective;
     objective.iter().any(|one| one.applies_to(Some(step.rate))).then(|| match decision(&objective, step) {
         Decision::Met => "met",
         Decision::Missed => "missed",

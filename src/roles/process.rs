@@ -33,7 +33,7 @@ impl Process {
         connect: impl Future<Output = Result<T, Failure>>,
     ) -> Result<Exit, Failure> {
         watch_pauses();
-        let settings = producer::Settings::of(args, self.anchor.clone())?;
+        let settings = producer::Settings::new(args, self.anchor.clone())?;
         // A bench warns once itself, and its producers are quiet.
         if let Some(warning) =
             args.message.repetition_warning(settings.records.as_deref()).filter(|_| !self.quiet)

@@ -127,7 +127,7 @@ fn a_bench_that_knows_nothing_of_them_hears_of_faults_from_the_server() {
     let mut server = s3mq("serve --store-model minio-lan").arg("--faults").arg(&path).spawn();
     let said = format!("# faults injected: {}", path.display());
     server.wait_for_line("that there are faults", |line| (line == said).then_some(()));
-    let store = Store::of(server);
+    let store = Store::from_server(server);
     let mut proxy =
         store.s3mq("serve").arg("--faults").arg(&path).arg("--proxy").arg(store.endpoint()).spawn();
     let endpoint = proxy.wait_for_line("its endpoint", |line| {
@@ -176,7 +176,8 @@ fn without_faults_there_are_none_in_the_result() {
 fn serve_says_at_its_end_what_fired_and_logs_each_time() {
     let (_directory, path) =
         file("[[rule]]\nname = 'no list'\nmethod = 'LIST'\naction = 'status'\nstatus = 500\ntimes = 1");
-    let store = Store::of(s3mq("serve").arg("--faults").arg(&path).env("RUST_LOG", "s3mq=info").spawn());
+    let store =
+        Store::from_server(s3mq("serve").arg("--faults").arg(&path).env("RUST_LOG", "s3mq=info").spawn());
     // It is tried again.
     store.s3mq("check").run().exits(0);
     store.signal(Signal::INT);
@@ -243,7 +244,7 @@ fn a_check_survives_what_is_retryable() {
          [[rule]]\nmethod = 'LIST'\nnth = [1, 2, 3, 4, 5]\naction = 'status'\nstatus = 502\n\
          [[rule]]\nmethod = ['DELETE', 'POST']\nnth = 1\naction = 'reset'",
     );
-    let store = Store::of(s3mq("serve").arg("--faults").arg(&path).spawn());
+    let store = Store::from_server(s3mq("serve").arg("--faults").arg(&path).spawn());
     store.s3mq("check").run().exits(0);
     store.signal(Signal::INT);
     let finished = store.finish();

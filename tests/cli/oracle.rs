@@ -12,7 +12,7 @@ use crate::common::python::interpreter;
 #[test]
 #[ignore = "needs Python"]
 fn every_figure_of_a_sweep_is_what_the_raw_values_give() {
-    let results = Results::of_bench(
+    let results = Results::from_bench(
         "--range-start 500 --range-end 1000 --range-step 500 --seconds-to-stream 4 \
          --autocommit-duration-ms 100 --interval-seconds 0.3 --checkpoint-interval 15 --preload-versions 20",
     );
@@ -29,7 +29,7 @@ fn every_figure_of_several_processes_is_what_their_raw_values_give() {
         ("--producers 4 --tables 2 --keys 30 --key-distribution zipf --partition-by key", "800"),
         ("--consumers 2 --subscription a,b --subscription-type key_shared --keys 30 --nack-rate 0.01", "900"),
     ] {
-        let results = Results::of_bench(&format!(
+        let results = Results::from_bench(&format!(
             "--rate {rate} --seconds-to-stream 4 --autocommit-duration-ms 100 --interval-seconds 0.3 {processes} \
              --checkpoint-interval 30 --arrival burst"
         ));
@@ -42,7 +42,7 @@ fn every_figure_of_several_processes_is_what_their_raw_values_give() {
 #[ignore = "needs Python"]
 fn every_figure_of_a_consumer_that_paused_is_what_the_raw_values_give() {
     for consumers in ["1", "3"] {
-        let results = Results::of_bench(&format!(
+        let results = Results::from_bench(&format!(
             "--rate 600 --seconds-to-stream 6 --autocommit-duration-ms 100 --interval-seconds 0.3 --consumer-pause 1.5 \
              --producers 2 --consumers {consumers}"
         ));
@@ -55,7 +55,7 @@ fn every_figure_of_a_consumer_that_paused_is_what_the_raw_values_give() {
 #[test]
 #[ignore = "needs Python"]
 fn the_oracle_finds_a_wrong_figure_of_several_consumers() {
-    let results = Results::of_bench(
+    let results = Results::from_bench(
         "--rate 600 --seconds-to-stream 2 --autocommit-duration-ms 100 --producers 2 --consumers 2",
     );
     let result = &results.json("600")["result"];
@@ -78,7 +78,7 @@ fn the_oracle_finds_a_wrong_figure_of_several_consumers() {
 #[test]
 #[ignore = "needs Python"]
 fn the_figures_of_a_few_messages_are_what_the_raw_values_give() {
-    let results = Results::of_bench(
+    let results = Results::from_bench(
         "--range-start 2 --range-end 2 --range-step 1 --seconds-to-stream 4 --warmup-seconds 0 \
          --autocommit-duration-ms 200 --interval-seconds 0.3",
     );
@@ -93,7 +93,7 @@ fn the_figures_of_a_few_messages_are_what_the_raw_values_give() {
 #[ignore = "needs Python"]
 fn a_rate_of_which_nothing_was_delivered_has_a_readable_result() {
     // It asks when it starts and then not again before the drain deadline.
-    let results = Results::of_bench(
+    let results = Results::from_bench(
         "--range-start 10 --range-end 10 --range-step 1 --seconds-to-stream 1 --autocommit-duration-ms 100 \
          --poll fixed --poll-interval-ms 20000 --drain-timeout-seconds 0.2",
     );
@@ -106,7 +106,7 @@ fn a_rate_of_which_nothing_was_delivered_has_a_readable_result() {
 #[test]
 #[ignore = "needs Python"]
 fn a_message_within_the_warm_up_has_a_readable_result() {
-    let results = Results::of_bench(
+    let results = Results::from_bench(
         "--range-start 1 --range-end 1 --range-step 1 --seconds-to-stream 1 --autocommit-duration-ms 100",
     );
     let consumer = &results.json("1")["result"]["consumer"];
@@ -117,7 +117,7 @@ fn a_message_within_the_warm_up_has_a_readable_result() {
 #[test]
 #[ignore = "needs Python"]
 fn the_oracle_finds_a_wrong_figure_in_any_file() {
-    let results = Results::of_bench(
+    let results = Results::from_bench(
         "--range-start 200 --range-end 200 --range-step 1 --seconds-to-stream 2 --autocommit-duration-ms 100",
     );
     let latency = &results.json("200")["result"]["consumer"]["latency"];
@@ -150,7 +150,7 @@ struct Results {
 }
 
 impl Results {
-    fn of_bench(flags: &str) -> Self {
+    fn from_bench(flags: &str) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let mut command = Command::new(env!("CARGO_BIN_EXE_s3mq"));
         command

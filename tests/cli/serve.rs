@@ -80,7 +80,7 @@ async fn a_killed_server_comes_back_with_all_it_acknowledged() {
             None => serve(),
             Some(finished) => serve().in_directory_of(finished),
         };
-        let store = Store::of(command.spawn());
+        let store = Store::from_server(command.spawn());
         // Nobody said where it should listen.
         assert!(store.endpoint().starts_with("http://127.0.0.1:"), "{}", store.endpoint());
         let client = client(store.endpoint());
@@ -103,7 +103,7 @@ async fn a_killed_server_comes_back_with_all_it_acknowledged() {
         }
         killed = Some(store.finish());
     }
-    let store = Store::of(serve().in_directory_of(&killed.unwrap()).spawn());
+    let store = Store::from_server(serve().in_directory_of(&killed.unwrap()).spawn());
     everything_is_there(&client(store.endpoint()), &known).await;
 }
 

@@ -63,7 +63,7 @@ impl RestartableServer {
             .arg(self.directory.path())
             .env("S3MQ_SERVE_ACCESS_KEY", ACCESS_KEY)
             .env("S3MQ_SERVE_SECRET_KEY", SECRET_KEY);
-        self.store = Some(Store::of(server.spawn()));
+        self.store = Some(Store::from_server(server.spawn()));
     }
 
     fn s3mq(&self, arguments: &str) -> S3mq {

@@ -28,7 +28,7 @@ impl Store {
 
     /// A server with these options.
     pub(crate) fn with(options: &str) -> Self {
-        Self::of(
+        Self::from_server(
             s3mq(&format!("serve --data-dir data {options}"))
                 .env("S3MQ_SERVE_ACCESS_KEY", ACCESS_KEY)
                 .env("S3MQ_SERVE_SECRET_KEY", SECRET_KEY)
@@ -37,7 +37,7 @@ impl Store {
     }
 
     /// A server that was started, once it has said how to reach it.
-    pub(crate) fn of(mut server: Running) -> Self {
+    pub(crate) fn from_server(mut server: Running) -> Self {
         let exports = VARIABLES.map(|name| {
             let value = server.wait_for_line(name, |line| {
                 let (variable, value) = line.strip_prefix("export ")?.split_once('=')?;

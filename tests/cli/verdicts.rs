@@ -53,7 +53,7 @@ fn a_data_file_that_can_not_be_read_makes_a_rate_lossy() {
     // Answers about the log come late: a file can be spoiled between its commit and its being fetched.
     let server = s3mq("serve --data-dir data");
     let delayed = "method = 'GET'\nkey = '*/_delta_log/*.json'\ndelay_ms = 1_000";
-    let store = Store::of(server.delaying(delayed).spawn());
+    let store = Store::from_server(server.delaying(delayed).spawn());
     let bench = store
         .s3mq(
             "bench --range-start 100 --range-end 100 --range-step 1 --seconds-to-stream 4 \

@@ -123,7 +123,7 @@ mod tests {
 
     #[test]
     fn the_saving_keeps_its_place_and_nothing_is_lost() {
-        let plan = Plan::of(&info_of("--producers 3"), None, &["6k".parse().unwrap()], 1, &defaults(), true);
+        let plan = Plan::new(&info_of("--producers 3"), None, &["6k".parse().unwrap()], 1, &defaults(), true);
         let mut answer = plan.unwrap().answer(&[]).unwrap();
         let long = |word: &str| format!("{word} ").repeat(30);
         answer.add([

@@ -62,7 +62,7 @@ impl KeyFigure {
     fn limited(step: &StepReport, context: &RunContext) -> impl Iterator<Item = Self> {
         context.percentiles(step).into_iter().filter(|&percentile| percentile != 99.0).filter_map(
             |percentile| {
-                let value = latency(Figure::Percentile(percentile).of(step).ok()?);
+                let value = latency(Figure::Percentile(percentile).value(step).ok()?);
                 Some(Self::new(format!("p{percentile} latency"), value, Self::sure(step, percentile)?))
             },
         )
@@ -70,7 +70,7 @@ impl KeyFigure {
 
     /// How many times as fast as the producers a consumer read after its pause; `None` without one.
     fn catch_up(step: &StepReport) -> Option<Self> {
-        let (catch_up, pause) = (CatchUp::of(step)?, step.consumer.pause?);
+        let (catch_up, pause) = (CatchUp::new(step)?, step.consumer.pause?);
         let pause = format!("a pause of {:.0} s", pause.seconds);
         let note = match catch_up.is_full_speed {
             true => format!("the producers' rate, after {pause}"),

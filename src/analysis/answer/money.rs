@@ -116,7 +116,7 @@ mod tests {
     use crate::model::tests::info_of;
 
     fn answer(info: &RunInfo, step: &StepReport) -> Answer {
-        Answer::from_steps(&[step], &RunContext::of(info))
+        Answer::from_steps(&[step], &RunContext::new(info))
     }
 
     #[test]
@@ -149,7 +149,7 @@ mod tests {
     #[test]
     fn kafka_is_estimated_from_the_compressed_bytes_at_the_average() {
         let usd = |info: &RunInfo, step: &StepReport| {
-            RunContext::of(info).kafka_estimate(step).map(|cost| cost.usd_per_month().round())
+            RunContext::new(info).kafka_estimate(step).map(|cost| cost.usd_per_month().round())
         };
         let (mut info, mut step) = (info_of("--retention 1d"), costing(0.0));
         assert_eq!(usd(&info, &step), Some(191.0));

@@ -14,7 +14,7 @@ use crate::model::units::Rate;
 const ALIKE: f64 = 1.1;
 
 fn p99(step: &StepReport) -> Option<f64> {
-    Figure::Percentile(99.0).of(step).ok()
+    Figure::Percentile(99.0).value(step).ok()
 }
 
 /// The sweeps that have this rate, each with its result.
@@ -35,8 +35,8 @@ fn passing(sweeps: &[Sweep], rate: Rate) -> Vec<(&Sweep, &StepReport)> {
 
 impl Answer {
     /// The answer of the worst of several runs of one sweep.
-    pub(in crate::analysis) fn of_runs(runs: &[Sweep]) -> Option<Self> {
-        let answers = runs.iter().filter_map(|run| Some((run, Self::of_sweep(&run.side(None))?)));
+    pub(in crate::analysis) fn from_runs(runs: &[Sweep]) -> Option<Self> {
+        let answers = runs.iter().filter_map(|run| Some((run, Self::from_sweep(&run.side(None))?)));
         let (worst, mut answer) = answers.min_by_key(|(run, answer)| {
             let latency = run.step(answer.rate).and_then(|step| step.consumer.latency.as_ref());
             (answer.decision, answer.rate, std::cmp::Reverse(latency.map(|latency| latency.p99_us)))
@@ -51,7 +51,7 @@ impl Answer {
     }
 
     /// What differs between two sets of runs.
-    pub(in crate::analysis) fn of_comparison(runs: &[Sweep], comparison: &Comparison) -> Option<Self> {
+    pub(in crate::analysis) fn from_comparison(runs: &[Sweep], comparison: &Comparison) -> Option<Self> {
         let rate = comparison.deciding_rate()?;
         let rows = || comparison.rows.iter().filter(|row| row.rate == rate);
         let figures = rows().map(|row| {

@@ -150,11 +150,11 @@ fn limits(step: &StepReport, context: &RunContext) -> impl Iterator<Item = Kind>
     let busy = load.map(|load| Kind::BusyMachine { percent: 100.0 * load.others_share, including });
     // The reasons end with those of the machine, and then that of Kafka's client. Beside the client's, a failure's own
     // can't be told from the machine's.
-    let of_client = usize::from(step.kafka_limits.held_back_ms > 0);
+    let client_limit = usize::from(step.kafka_limits.held_back_ms > 0);
     let is_known =
-        step.verdict.harness_bound && (of_client == 0 || step.verdict.outcome == Outcome::Sustained);
+        step.verdict.harness_bound && (client_limit == 0 || step.verdict.outcome == Outcome::Sustained);
     let machine =
-        step.verdict.reasons.iter().rev().nth(of_client).filter(|_| is_known).cloned().map(Kind::Harness);
+        step.verdict.reasons.iter().rev().nth(client_limit).filter(|_| is_known).cloned().map(Kind::Harness);
     let kafka = if context.is_excused(step) { Kind::KafkaLimit } else { Kind::KafkaDelay };
     [busy, machine, step.kafka_limits.in_words().map(kafka)].into_iter().flatten()
 }

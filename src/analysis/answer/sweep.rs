@@ -31,12 +31,12 @@ impl Answer {
     }
 
     /// The highest rate up to which all are sustained and meet the objective, and why the next one fails.
-    pub(in crate::analysis) fn of_sweep(side: &Side) -> Option<Self> {
+    pub(in crate::analysis) fn from_sweep(side: &Side) -> Option<Self> {
         Some(Self::about(side, side.deciding()?, side.met()[1], &side.verdict()?))
     }
 
     /// The answer if a rate was lossy, which outweighs all else.
-    pub(in crate::analysis) fn of_loss(side: &Side) -> Option<Self> {
+    pub(in crate::analysis) fn from_loss(side: &Side) -> Option<Self> {
         let step = side.steps.iter().find(|step| step.verdict.outcome == Outcome::Lossy)?;
         let place = side.name.as_ref().map(|name| format!(" ({name})")).unwrap_or_default();
         let verdict = format!(
@@ -49,11 +49,11 @@ impl Answer {
     }
 
     /// The rate that a search `found`, and how certain it is.
-    pub(in crate::analysis) fn of_capacity(side: &Side, found: Option<Found>) -> Option<Self> {
+    pub(in crate::analysis) fn from_capacity(side: &Side, found: Option<Found>) -> Option<Self> {
         let context = side.context;
         // An interrupted confirmation leaves no result of the rate that was found.
         let Some((found, step)) = found.and_then(|found| Some((found, side.at(found.rate)?))) else {
-            return Self::of_sweep(side);
+            return Self::from_sweep(side);
         };
         let missed = found.missed.and_then(|rate| side.at(rate));
         let open = match missed {
@@ -85,7 +85,7 @@ impl Answer {
     #[cfg(test)]
     pub(crate) fn from_steps(steps: &[&StepReport], context: &RunContext) -> Self {
         let side = Side { name: None, steps: steps.to_vec(), context };
-        Self::of_loss(&side).or_else(|| Self::of_sweep(&side)).unwrap().completed(&[side], "", false)
+        Self::from_loss(&side).or_else(|| Self::from_sweep(&side)).unwrap().completed(&[side], "", false)
     }
 }
 
@@ -180,7 +180,7 @@ mod tests {
             &["At 50,000 messages/s, messages were lost"],
         );
         assert!(!lossy.contains("Nothing was lost"), "{lossy}");
-        assert!(Answer::of_sweep(&Side { name: None, steps: Vec::new(), context: plain }).is_none());
+        assert!(Answer::from_sweep(&Side { name: None, steps: Vec::new(), context: plain }).is_none());
     }
 
     #[test]
@@ -267,7 +267,7 @@ mod tests {
                 ..info_of("")
             };
             let words = ["requests a second", "objects", name, &info.prices.name];
-            let text = said(&RunContext::of(&info), &[&step("1k", Outcome::Sustained)], &words);
+            let text = said(&RunContext::new(&info), &[&step("1k", Outcome::Sustained)], &words);
             assert_eq!(text.contains("would cost"), !is_billed, "{kind:?}: {text}");
             assert_eq!(text.contains("embedded store"), kind == Embedded, "{text}");
         }

@@ -54,7 +54,7 @@ impl Table {
             }
             row.extend([
                 cell("clocks", step.uncertainty_seconds().map(|seconds| format!("± {}", latency(seconds)))),
-                cell("catching up", CatchUp::of(step).map(|catch_up| catch_up.to_string())),
+                cell("catching up", CatchUp::new(step).map(|catch_up| catch_up.to_string())),
                 cell("verdict", Some(verdict_cell(step, side.context))),
                 cell("a month", cost_cell(step, side.context)),
             ]);
@@ -74,7 +74,7 @@ fn percentile_cell(step: &StepReport, percentile: f64) -> String {
         [(50, summary.p50_us), (99, summary.p99_us)].into_iter().find(|&(p, _)| f64::from(p) == percentile);
     let has_few = usual.is_some_and(|(p, _)| summary.unsupported_percentiles.contains(&p));
     let is_rough = has_few || step.bounds(percentile).is_some_and(|bounds| bounds.high_us.is_none());
-    let seconds = usual.map(|(_, us)| us as f64 / 1e6).or(Figure::Percentile(percentile).of(step).ok());
+    let seconds = usual.map(|(_, us)| us as f64 / 1e6).or(Figure::Percentile(percentile).value(step).ok());
     seconds
         .map_or("-".to_owned(), |seconds| format!("{}{}", if is_rough { "~" } else { "" }, latency(seconds)))
 }

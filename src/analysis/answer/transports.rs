@@ -8,7 +8,7 @@ use crate::analysis::{Decision, interval_name};
 
 impl Answer {
     /// The answer of the store, and what Kafka adds to it. `None` if the sides have no rate in common.
-    pub(in crate::analysis) fn of_transports(store: &Side, kafka: &Side) -> Option<Self> {
+    pub(in crate::analysis) fn from_transports(store: &Side, kafka: &Side) -> Option<Self> {
         let ([met, failed], [met_by_kafka, failed_by_kafka]) = (store.met(), kafka.met());
         let limit = met.into_iter().chain(met_by_kafka).map(|step| step.rate).min();
         let common =
@@ -85,7 +85,7 @@ mod tests {
             steps: steps.iter().collect(),
             context,
         });
-        Answer::of_transports(&store, &kafka).unwrap()
+        Answer::from_transports(&store, &kafka).unwrap()
     }
 
     #[test]

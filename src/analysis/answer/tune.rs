@@ -10,7 +10,7 @@ use crate::model::result::{Outcome, StepReport};
 
 /// Dollars a month, then requests a second, which decide where requests are free.
 pub(crate) fn expense(step: &StepReport) -> (f64, f64) {
-    (step.total_usd(), Traffic::of(step).load().requests())
+    (step.total_usd(), Traffic::measured(step).load().requests())
 }
 
 fn p99_us(sweep: &Sweep) -> Option<u64> {
@@ -39,10 +39,10 @@ fn dominating<'a>(sweeps: &'a [Sweep], sweep: &Sweep) -> Option<&'a Sweep> {
 
 impl Answer {
     /// `sides` are those of `sweeps`.
-    pub(in crate::analysis) fn of_tuning(sweeps: &[Sweep], sides: &[Side]) -> Option<Self> {
+    pub(in crate::analysis) fn from_tuning(sweeps: &[Sweep], sides: &[Side]) -> Option<Self> {
         let mut answer = match cheapest(sweeps) {
-            Some(best) => Self::of_cheapest(sweeps, best),
-            None => Self::of_failed_tuning(sweeps)?,
+            Some(best) => Self::from_cheapest(sweeps, best),
+            None => Self::from_failed_tuning(sweeps)?,
         };
         for (sweep, side) in sweeps.iter().zip(sides) {
             let dominated = dominating(sweeps, sweep).map(|by| Kind::DominatedBy(by.context.commits_name()));
@@ -52,7 +52,7 @@ impl Answer {
         Some(answer)
     }
 
-    fn of_cheapest(sweeps: &[Sweep], best: &Sweep) -> Self {
+    fn from_cheapest(sweeps: &[Sweep], best: &Sweep) -> Self {
         let (step, context, side) = (best.first(), &best.context, best.side(None));
         let name = |sweep: &Sweep| sweep.context.commits_name();
         // With several producers, a bench may turn it on by default.
@@ -94,7 +94,7 @@ impl Answer {
         answer
     }
 
-    fn of_failed_tuning(sweeps: &[Sweep]) -> Option<Self> {
+    fn from_failed_tuning(sweeps: &[Sweep]) -> Option<Self> {
         let sustained = sweeps.iter().filter(|sweep| sweep.first().verdict.outcome == Outcome::Sustained);
         let shown = sustained.min_by_key(|sweep| p99_us(sweep).unwrap_or(u64::MAX)).or(sweeps.last())?;
         let (step, side, interval) = (shown.first(), shown.side(None), shown.context.commits_name());

@@ -174,7 +174,7 @@ impl Step<'_> {
         let (mut ticks, limit) = (Ticks::begin(), idle_timeout(self.config));
         let info = &self.config.info;
         let mut stopping_rule =
-            info.until_decided.then(|| StoppingRule::new(&RunContext::of(info).objective, self.rate));
+            info.until_decided.then(|| StoppingRule::new(&RunContext::new(info).objective, self.rate));
         while !state.roles.have_ended() {
             let drain_ends = state.roles.drain_ends();
             let (index, event) = tokio::select! {
@@ -241,7 +241,7 @@ impl Step<'_> {
         producers: &[Role],
     ) -> Result<(), BenchError> {
         let roles = &mut state.roles;
-        if roles.of(Kind::Producer).next().is_none() {
+        if roles.with_kind(Kind::Producer).next().is_none() {
             return self.start_all(producers, roles);
         }
         let mut start_us = anchor.now_us() + self.launcher.start_lead().as_micros() as i64;

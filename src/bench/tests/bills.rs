@@ -79,7 +79,7 @@ async fn idle_load(bench: &Bench) -> Load {
             }
         });
     }
-    let sent = || lakes.iter().map(|lake| Load::of(&lake.store().requests(), 120.0)).sum::<Load>();
+    let sent = || lakes.iter().map(|lake| Load::per_second(&lake.store().requests(), 120.0)).sum::<Load>();
     sleep(Duration::from_secs(120)).await;
     let before = sent();
     sleep(Duration::from_secs(120)).await;

@@ -48,7 +48,7 @@ fn the_figures_so_far_are_those_of_a_shorter_rate_and_stay_partial() {
         crate::output::page::page(&study, &study.answer().unwrap()).unwrap();
         assert!(
             rates_in(directory.path()).is_empty()
-                && RateResult::of_directory(directory.path(), upgrade).is_err()
+                && RateResult::read_directory(directory.path(), upgrade).is_err()
         );
     }
 }
@@ -81,7 +81,7 @@ fn the_results_of_an_earlier_bench_stay_and_are_not_mixed_with_the_partial_ones(
         let paths = [path.clone()];
         let (stored, own) = (
             ResultSet::read(&paths, upgrade).unwrap(),
-            ResultSet::of_command(&path, &paths, upgrade, true).unwrap(),
+            ResultSet::from_command(&path, &paths, upgrade, true).unwrap(),
         );
         assert_eq!((stored.is_partial, stored.sweeps[0].rates.len()), (false, 2));
         assert_eq!(own.is_partial && own.sweeps[0].rates.len() == 1, has_figures);

@@ -6,7 +6,7 @@ use crate::model::config::defaults;
 
 fn check(rate: u32, flags: &str) {
     let bench = Bench::at(rate, flags);
-    let plan = Plan::of(&bench.info, None, &[bench.rate], 1, &defaults(), true).unwrap().rates.remove(0);
+    let plan = Plan::new(&bench.info, None, &[bench.rate], 1, &defaults(), true).unwrap().rates.remove(0);
     let finished = bench.run();
     let sum = |names: &[&str]| names.iter().map(|name| finished.summary[name].as_u64().unwrap()).sum::<u64>();
     for (name, planned, counted) in [
@@ -54,7 +54,7 @@ fn a_plan_knows_what_each_type_of_subscription_reads() {
         let roles = format!("--subscription a,b --subscription-type {kind} --consumers 2 --keys 100");
         let flags = "--seconds-to-stream 9 --autocommit-duration-ms 500 --message-size 8KiB";
         let bench = Bench::at(50, &format!("{roles} {flags}"));
-        let plan = Plan::of(&bench.info, None, &[bench.rate], 1, &defaults(), true).unwrap().rates.remove(0);
+        let plan = Plan::new(&bench.info, None, &[bench.rate], 1, &defaults(), true).unwrap().rates.remove(0);
         let (finished, [least, most], bytes) =
             (bench.run(), plan.usd_per_month, plan.per_second[0].bytes_received);
         let usd =

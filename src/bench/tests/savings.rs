@@ -28,7 +28,7 @@ fn check(before: &Bench, records: Option<&Records>, option: &str, after: impl Fn
     changed.is("sustained");
     assert_ne!(changed.summary["objective"], "missed");
     let saved = ran.number("/bill/usd_per_month") - changed.number("/bill/usd_per_month");
-    let plan = Plan::of(&before.info, records, &[before.rate], 1, &defaults(), true).unwrap();
+    let plan = Plan::new(&before.info, records, &[before.rate], 1, &defaults(), true).unwrap();
     let planned = plan.rates[0].saving.unwrap();
     for said in [saving, planned].into_iter().filter(|said| said.change == saving.change) {
         let [least, most] = said.usd_per_month;

@@ -84,7 +84,9 @@ fn quiet_services_cost_little_more_than_their_messages_need_and_what_a_bench_say
         sleep(Duration::from_secs(30)).await;
         let stores = [producers, consumers].map(|store| (store.requests(), store));
         sleep(Duration::from_secs(SECONDS.into())).await;
-        let load = |(settled, store): &(_, Store)| Load::of(&store.requests().since(settled), SECONDS.into());
+        let load = |(settled, store): &(_, Store)| {
+            Load::per_second(&store.requests().since(settled), SECONDS.into())
+        };
         stores.iter().map(load).sum::<Load>()
     });
     let services = bench.info.prices.usd_per_second(load) * 730.0 * 3_600.0;

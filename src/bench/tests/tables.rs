@@ -57,7 +57,7 @@ impl Bench {
         Finished {
             result: file["result"].clone(),
             summary: output::summary_json(&self.info, &steps[0]).into(),
-            savings: RunContext::of(&self.info).savings(&steps[0]),
+            savings: RunContext::new(&self.info).savings(&steps[0]),
             text: everything(&self.info, &steps),
         }
     }

@@ -52,7 +52,7 @@ impl PriceArgs {
 fn named(name: &str) -> Result<PriceFile, Failure> {
     let wrong = |error: String| Failure::usage(format!("--prices {name}: {error}"));
     match Prices::named(name).map_err(wrong)? {
-        Some(prices) => Ok(PriceFile::of_store(prices, Prices::store_of(name))),
+        Some(prices) => Ok(PriceFile::new(prices, Prices::store_of(name))),
         None if !Path::new(name).exists() => {
             Err(wrong(format!("there is no such file, and the names are {}", Prices::NAMES.join(", "))))
         }

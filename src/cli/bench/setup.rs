@@ -180,7 +180,7 @@ impl SetupArgs {
             return Ok(None);
         };
         let copy = stored_payload::copy_of(&file, &self.storage)?;
-        let source = copy.map_or_else(|| Rereadable::of(&file, Records::MAX_FILE_BYTES), Ok);
+        let source = copy.map_or_else(|| Rereadable::new(&file, Records::MAX_FILE_BYTES), Ok);
         let source = source.map_err(|error| given_file::cannot_use("--payload-file", &file, &error))?;
         self.payload_source = Some(Arc::new(source));
         let Some(records) = self.records()? else { return Ok(None) };

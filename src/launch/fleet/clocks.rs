@@ -141,7 +141,7 @@ pub(super) struct ClockSync {
 
 impl ClockSync {
     /// `None` if no offset explains what was read.
-    pub(super) fn of(beacon: Beacon, writes: &[Probe], mut reads: Vec<Probe>) -> Option<Self> {
+    pub(super) fn new(beacon: Beacon, writes: &[Probe], mut reads: Vec<Probe>) -> Option<Self> {
         if beacon.is_listed {
             // During a write, one listing may show the new size and the next one the old.
             reads.sort_by_key(|read| read.place);
@@ -185,7 +185,7 @@ mod tests {
     }
 
     fn reading(reads: &[(u64, i64, i64)]) -> Option<ClockSync> {
-        ClockSync::of(Beacon::default(), &probes(&[(0, 0, 20), (2, 20, 40), (4, 40, 60)]), probes(reads))
+        ClockSync::new(Beacon::default(), &probes(&[(0, 0, 20), (2, 20, 40), (4, 40, 60)]), probes(reads))
     }
 
     #[test]

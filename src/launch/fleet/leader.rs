@@ -69,13 +69,19 @@ impl Leader {
         say(&format!("waiting for {workers} of: s3mq worker --run {place}{kafka}"));
         store.probe_key_lock(&place.prefix);
         let timeout = args.join_timeout_seconds.as_duration();
-        let leader =
-            Self::of(Run::new(store, &place.prefix), &info.version, workers.into(), timeout, payload, stop)
-                .await?;
+        let leader = Self::gather_workers(
+            Run::new(store, &place.prefix),
+            &info.version,
+            workers.into(),
+            timeout,
+            payload,
+            stop,
+        )
+        .await?;
         if has_kafka { leader.require_kafka().await } else { Ok(leader) }
     }
 
-    pub(super) async fn of(
+    pub(super) async fn gather_workers(
         run: Run,
         build: &str,
         workers: usize,
@@ -159,7 +165,7 @@ impl Leader {
             );
             let (writes, reads) = clocks::write_during(&self.run, beacon, &anchor, reading).await?;
             let readings: Vec<_> =
-                reads.into_iter().map_while(|reads| ClockSync::of(beacon, &writes, reads)).collect();
+                reads.into_iter().map_while(|reads| ClockSync::new(beacon, &writes, reads)).collect();
             let Some(member) = group.get(readings.len()) else { return Ok(readings) };
             stale = &member.hello.host.name;
         }

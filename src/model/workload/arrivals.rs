@@ -84,7 +84,7 @@ impl Share {
     /// Whether a message that [`first_and_step`](Self::first_and_step) leads to is in this share.
     #[inline]
     fn is_own(&self, number: u64) -> bool {
-        self.keys.as_ref().is_none_or(|keys| producer_of(keys.of(number), self.of) == self.number - 1)
+        self.keys.as_ref().is_none_or(|keys| producer_of(keys.key_at(number), self.of) == self.number - 1)
     }
 }
 
@@ -288,7 +288,7 @@ mod tests {
                 prop_assert!(own.is_sorted_by_key(|due| (due.us, due.number)));
                 let count = own.len() as u64;
                 prop_assert_eq!((arrivals.past, share.count_messages_of(messages)), (count, count));
-                for key in own.iter().flat_map(|due| keys.map(|keys| keys.of(due.number))) {
+                for key in own.iter().flat_map(|due| keys.map(|keys| keys.key_at(due.number))) {
                     prop_assert_eq!(*sent_by.entry(key).or_insert(number), number);
                 }
                 together.extend(own.iter().map(|due| due.us));

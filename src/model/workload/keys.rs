@@ -51,7 +51,7 @@ impl Keys {
 
     /// The key of the schedule's message `number`, which counts from 0.
     #[inline]
-    pub(crate) fn of(&self, number: u64) -> u32 {
+    pub(crate) fn key_at(&self, number: u64) -> u32 {
         let drawn = mix(self.seed.wrapping_add(number.wrapping_mul(GOLDEN_GAMMA)));
         match self.distribution {
             KeyDistribution::Uniform => (((drawn >> 32) * u64::from(self.count)) >> 32) as u32 + 1,
@@ -62,7 +62,7 @@ impl Keys {
     /// About the mean length of a key, in bytes.
     pub(crate) fn mean_bytes(&self) -> f64 {
         const SAMPLES: u32 = 1_000;
-        let digits = (0..SAMPLES).map(|number| self.of(number.into()).max(1).ilog10() + 1);
+        let digits = (0..SAMPLES).map(|number| self.key_at(number.into()).max(1).ilog10() + 1);
         f64::from(digits.sum::<u32>()) / f64::from(SAMPLES)
     }
 
@@ -70,7 +70,7 @@ impl Keys {
     /// keys.
     #[inline(never)]
     pub(crate) fn push(&self, number: u64, batch: &mut Batch) {
-        batch.push_key(self.of(number));
+        batch.push_key(self.key_at(number));
     }
 }
 
@@ -139,7 +139,7 @@ mod tests {
     fn counts(count: u32, distribution: KeyDistribution, seed: u64) -> Vec<f64> {
         let keys = Keys::new(count, distribution, seed);
         let mut counts = vec![0.0; count as usize];
-        (0..DRAWN).for_each(|number| counts[keys.of(number) as usize - 1] += 1.0);
+        (0..DRAWN).for_each(|number| counts[keys.key_at(number) as usize - 1] += 1.0);
         counts
     }
 
@@ -171,7 +171,7 @@ mod tests {
         for distribution in [KeyDistribution::Uniform, KeyDistribution::Zipf] {
             let of = |seed| {
                 let keys = Keys::new(1_000, distribution, seed);
-                (0..100).map(|number| keys.of(number)).collect::<Vec<_>>()
+                (0..100).map(|number| keys.key_at(number)).collect::<Vec<_>>()
             };
             assert_eq!(of(1), of(1));
             assert_ne!(of(1), of(2));

@@ -27,10 +27,10 @@ impl Records {
     /// # Errors
     /// What is wrong with the file.
     pub fn read(path: &Path, format: PayloadFormat, max_bytes: usize) -> io::Result<Self> {
-        Self::of(input::read(path, format, Self::MAX_FILE_BYTES)?, format, max_bytes)
+        Self::parse(input::read(path, format, Self::MAX_FILE_BYTES)?, format, max_bytes)
     }
 
-    fn of(mut content: Vec<u8>, format: PayloadFormat, max_bytes: usize) -> io::Result<Self> {
+    fn parse(mut content: Vec<u8>, format: PayloadFormat, max_bytes: usize) -> io::Result<Self> {
         if format == PayloadFormat::Lines {
             content = input::as_json_lines(&content)?.unwrap_or(content);
         }
@@ -61,7 +61,7 @@ impl Records {
         let count = self.starts.iter().position(|&start| start >= SAMPLE_BYTES)?;
         let file_bytes = |compression| {
             let mut batch = Batch::with_capacity(count, SAMPLE_BYTES as usize);
-            (0..count as u64).for_each(|number| batch.push(self.of_message(number)));
+            (0..count as u64).for_each(|number| batch.push(self.message_at(number)));
             batch.file_bytes(DataFormat { encoding: DataEncoding::Plain, compression }).ok()
         };
         Some(file_bytes(DataCompression::Zstd)? as f64 / file_bytes(DataCompression::None)? as f64)
@@ -74,7 +74,7 @@ impl Records {
 
     /// The content of the schedule's message `number`, counted from 0. After the last record, the first one is sent again.
     #[inline(never)]
-    pub(crate) fn of_message(&self, number: u64) -> &[u8] {
+    pub(crate) fn message_at(&self, number: u64) -> &[u8] {
         let index = (number % self.count() as u64) as usize;
         &self.content[self.starts[index] as usize..self.starts[index + 1] as usize]
     }
@@ -87,10 +87,10 @@ mod tests {
     #[test]
     fn records_are_sent_in_order_and_then_again() {
         let lines: String = (0..300_000).map(|number| format!("{number:06}\r\n")).collect();
-        let records = Records::of(lines.into(), PayloadFormat::Lines, 6).unwrap();
+        let records = Records::parse(lines.into(), PayloadFormat::Lines, 6).unwrap();
         assert_eq!((records.count(), records.mean_bytes()), (300_000, 6.0));
         for number in 0..300_002 {
-            assert_eq!(records.of_message(number), format!("{:06}", number % 300_000).as_bytes());
+            assert_eq!(records.message_at(number), format!("{:06}", number % 300_000).as_bytes());
         }
     }
 
@@ -98,7 +98,7 @@ mod tests {
     fn a_file_without_records_is_refused() {
         use PayloadFormat::{LengthPrefixed, Lines};
         for (file, format) in [("", Lines), ("\r\n\n", Lines), ("[]", Lines), ("", LengthPrefixed)] {
-            assert_eq!(Records::of(file.into(), format, 5).unwrap_err().to_string(), "it is empty");
+            assert_eq!(Records::parse(file.into(), format, 5).unwrap_err().to_string(), "it is empty");
         }
     }
 }

@@ -30,7 +30,7 @@ fn reference() -> ResultSet {
 fn changed(sweep: &Sweep, name: &str, change: impl Fn(&mut RateResult)) -> Sweep {
     let mut rates = sweep.rates.clone();
     rates.iter_mut().for_each(change);
-    let context = RunContext::of(&rates[0].run);
+    let context = RunContext::new(&rates[0].run);
     Sweep { name: name.to_owned(), set: name.to_owned(), colour: 0, rates, context, notes: Vec::new() }
 }
 
@@ -165,13 +165,13 @@ fn the_results_of_each_release_have_a_short_answer() {
 fn a_comparison_and_a_plan_have_a_short_answer() {
     let reference = reference();
     let sweeps = Vec::from_iter((0..10).map(|run| changed(&reference.sweeps[0], &run.to_string(), |_| ())));
-    let [before, after] = [&sweeps[..5], &sweeps[5..]].map(RunSet::of_sweeps);
-    let kind = Kind::Comparison(Comparison::of(&before, &after, &[]).unwrap());
+    let [before, after] = [&sweeps[..5], &sweeps[5..]].map(RunSet::from_sweeps);
+    let kind = Kind::Comparison(Comparison::new(&before, &after, &[]).unwrap());
     within_limits(&ResultSet { kind, sweeps, is_partial: false }.answer().unwrap());
 
     let rates = ["100", "6000"].map(|rate| rate.parse().unwrap());
     let plan =
-        Plan::of(&info_of("--producers 3 --retention 7d"), None, &rates, 1, &defaults(), true).unwrap();
+        Plan::new(&info_of("--producers 3 --retention 7d"), None, &rates, 1, &defaults(), true).unwrap();
     for (objective, mark) in
         [("", '•'), ("cost<9000", '✓'), ("p99<9s cost<9000", '?'), ("p99<1s max<1s cost<1", '✗')]
     {
@@ -234,7 +234,7 @@ fn waiting_for_messages_is_no_remark() {
         let study = ResultSet { kind: Kind::Sweep, sweeps: vec![sweep], is_partial: false };
         let answer = study.answer().unwrap();
         assert_eq!(within_limits(&answer).contains("of the waiting"), is_remark, "{answer}");
-        assert!(markdown::of_study(&study, &answer).contains("100 % of the waiting"));
+        assert!(markdown::render_results(&study, &answer).contains("100 % of the waiting"));
     }
 }
 
@@ -242,7 +242,7 @@ fn waiting_for_messages_is_no_remark() {
 fn markdown_has_what_the_short_answer_leaves_out() {
     let study = reference();
     let answer = study.answer().unwrap();
-    let (short, long) = (within_limits(&answer), markdown::of_study(&study, &answer));
+    let (short, long) = (within_limits(&answer), markdown::render_results(&study, &answer));
     for words in
         ["commit interval of 100 ms", "4.10 TiB", "log age:", "commits found: 966", "Measured on MinIO"]
     {

@@ -46,7 +46,7 @@ struct Interval {
 }
 
 impl Interval {
-    fn of(interval: &IntervalLogHistogram<'_>) -> Self {
+    fn new(interval: &IntervalLogHistogram<'_>) -> Self {
         Self {
             tag: interval.tag().map_or(WHOLE, |tag| tag.as_str()).to_owned(),
             start: interval.start_timestamp(),

@@ -62,7 +62,7 @@ impl HlogSum {
     }
 
     /// The names of the logs without a run comment.
-    pub(crate) fn of_unknown_runs(&self) -> Vec<&str> {
+    pub(crate) fn unknown_runs(&self) -> Vec<&str> {
         self.logs.iter().filter(|(_, run)| run.is_empty()).map(|(name, _)| name.as_str()).collect()
     }
 
@@ -103,7 +103,7 @@ impl HlogSum {
             let LogEntry::Interval(interval) = entry.map_err(|_| NO_LOG)? else {
                 continue;
             };
-            let interval = Interval::of(&interval);
+            let interval = Interval::new(&interval);
             let histogram = interval.histogram()?;
             // The digest is of the decoded values, as the same histogram can be encoded in several ways. It includes all
             // stages: with few messages, two consumers may measure the same latencies, but hardly the same times in each

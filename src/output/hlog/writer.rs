@@ -139,7 +139,7 @@ fn intervals(log: impl BufRead) -> impl Iterator<Item = io::Result<Interval>> {
     log.lines().filter_map(|line| match line {
         // The parser needs the line feed, which `lines` removes.
         Ok(line) => match IntervalLogIterator::new((line + "\n").as_bytes()).next()? {
-            Ok(LogEntry::Interval(interval)) => Some(Ok(Interval::of(&interval))),
+            Ok(LogEntry::Interval(interval)) => Some(Ok(Interval::new(&interval))),
             Ok(_) => None,
             Err(_) => Some(Err(io::Error::other(NO_LOG))),
         },

@@ -30,7 +30,7 @@ const TICKS: f64 = 5.0;
 
 impl Axis {
     /// An axis that has room for these values, and for a label beyond the highest.
-    pub(super) fn of(scale: Scale, values: &[f64]) -> Self {
+    pub(super) fn new(scale: Scale, values: &[f64]) -> Self {
         let positive = || values.iter().copied().filter(|value| *value > 0.0 && value.is_finite());
         let (min, max) = (positive().fold(f64::MAX, f64::min), positive().fold(0.0, f64::max));
         let axis = match scale {

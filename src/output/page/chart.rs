@@ -199,8 +199,8 @@ impl Chart {
             .flatten()
             .flat_map(|&(low, high)| [low, high.unwrap_or(low)]);
         Frame {
-            x: Axis::of(self.x, &xs),
-            y: Axis::of(self.y, &values.chain(ends).chain(rules(false)).collect::<Vec<_>>()),
+            x: Axis::new(self.x, &xs),
+            y: Axis::new(self.y, &values.chain(ends).chain(rules(false)).collect::<Vec<_>>()),
         }
     }
 

@@ -34,7 +34,7 @@ pub(super) struct Curves<'a> {
 
 /// The name of a line of latencies, which says if Kafka's client added to them.
 fn latency_name(sweep: &Sweep, sweeps: &[Sweep], name: &str) -> String {
-    let is_held_back = sweep.steps().any(|step| step.kafka_limits.of_client().is_some());
+    let is_held_back = sweep.steps().any(|step| step.kafka_limits.client_limit().is_some());
     sweep.name_of(sweeps, name) + if is_held_back { " (slow client)" } else { "" }
 }
 

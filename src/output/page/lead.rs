@@ -73,7 +73,7 @@ fn trade_off(curves: &Curves, rate: Rate) -> Chart {
     let is_priced = sweeps.iter().all(|sweep| sweep.first().cost.requests_usd_per_month > 0.0);
     let x = |index: usize| match sweeps[index].first() {
         step if is_priced => step.total_usd(),
-        step => Traffic::of(step).load().requests(),
+        step => Traffic::measured(step).load().requests(),
     };
     let name = |index: usize| sweeps[index].context.commits_name();
     let mut order = Vec::from_iter(0..sweeps.len());

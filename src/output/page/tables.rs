@@ -42,7 +42,7 @@ pub(super) fn integrity(sweeps: &[Sweep]) -> Markup {
         .into()
     };
     let head = ["planned", "committed", "received", "lost", "duplicated", "out of order", "unreadable"];
-    of_rates(sweeps, "Messages", &head, row)
+    rate_table(sweeps, "Messages", &head, row)
 }
 
 /// A row for each subscription of the rates that have several.
@@ -96,7 +96,7 @@ pub(super) fn requests(sweeps: &[Sweep]) -> Markup {
         counts.chain([rows().map(|row| row.failed).sum()]).map(grouped).chain([throttled]).collect()
     };
     let head: Vec<_> = PURPOSES.iter().map(|(name, _)| *name).chain(["failed", "throttled"]).collect();
-    of_rates(sweeps, "Requests", &head, row)
+    rate_table(sweeps, "Requests", &head, row)
 }
 
 /// The workers of each sweep's first rate, if it had any.
@@ -116,7 +116,7 @@ pub(super) fn hosts(sweeps: &[Sweep]) -> Markup {
 }
 
 /// A table with a row for each rate of each sweep that has `cells`.
-fn of_rates(
+fn rate_table(
     sweeps: &[Sweep],
     title: &str,
     head: &[&'static str],

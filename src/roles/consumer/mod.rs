@@ -52,7 +52,7 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    fn of(args: &ConsumerArgs, anchor: &Anchor) -> Self {
+    fn new(args: &ConsumerArgs, anchor: &Anchor) -> Self {
         Self {
             anchor: anchor.clone(),
             started_ns: s3mq_clock::monotonic_ns(),
@@ -89,7 +89,7 @@ pub(crate) async fn run<T: Topic>(
     stop: &CancellationToken,
     mut files: Files<T::Batch>,
 ) -> Result<ConsumerSummary, Failure> {
-    let settings = Settings::of(args, anchor);
+    let settings = Settings::new(args, anchor);
     let receiver = topic.receiver(args, anchor, stop, &mut |event| files.report(event)).await?;
     let consumed = consume(&settings, receiver, stop, &mut files).await;
     // A bench goes on without a consumer that lost its lease, and needs its files. The first error says more.

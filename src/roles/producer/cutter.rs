@@ -65,7 +65,7 @@ impl Cutter {
                 self.make_room(payload.message_bytes())?;
                 self.batch.push_with(|values| payload.write(due_us, values));
             }
-            Content::Records(records) => self.push_record(records.of_message(number), due_us)?,
+            Content::Records(records) => self.push_record(records.message_at(number), due_us)?,
         }
         if let Some(keys) = &self.keys {
             keys.push(number, &mut self.batch);

@@ -72,7 +72,7 @@ impl EarlyEnd {
 
 impl Settings {
     /// Reads the payload file.
-    pub(crate) fn of(args: &ProducerArgs, anchor: Anchor) -> Result<Self, Failure> {
+    pub(crate) fn new(args: &ProducerArgs, anchor: Anchor) -> Result<Self, Failure> {
         Ok(Self {
             anchor,
             schedule: args.schedule()?,

@@ -14,7 +14,7 @@ const COUNT: usize = 9;
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The medians of a PUT, a conditional PUT and two GETs together, in microseconds.
-pub(crate) fn of(trips: &[RoundTrip]) -> Option<u64> {
+pub(crate) fn floor_us(trips: &[RoundTrip]) -> Option<u64> {
     [Trip::Put, Trip::ConditionalPut, Trip::Get, Trip::Get]
         .into_iter()
         .map(|trip| median_us(trips, trip))
@@ -38,5 +38,5 @@ pub(crate) async fn measure(store: &Store, prefix: &Prefix, stop: &CancellationT
     let trips =
         trips.inspect_err(|error| tracing::warn!("the store's round trips are unknown: {error}")).ok()??;
     advice(&trips).inspect(|advice| warn(advice));
-    of(&trips)
+    floor_us(&trips)
 }

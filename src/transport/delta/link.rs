@@ -60,7 +60,7 @@ impl Link {
 /// All requests since `then`, those for data files, and those for subscriptions.
 fn counters(now: &RequestBreakdown, then: &RequestBreakdown) -> [Load; 3] {
     [(&now.all, &then.all), (&now.data_files, &then.data_files), (&now.subscriptions, &then.subscriptions)]
-        .map(|(now, then)| Load::of(&now.since(then), 1.0))
+        .map(|(now, then)| Load::per_second(&now.since(then), 1.0))
 }
 
 /// What a role's [`counters`] are for.

@@ -20,7 +20,7 @@ pub(crate) struct Preload {
 
 impl Preload {
     /// The preload that writes as the producers of a bench will.
-    pub(crate) fn of(role: &Role) -> Self {
+    pub(crate) fn new(role: &Role) -> Self {
         let (run, producer) =
             (&role.info.run, super::table::producer_options(&role.producer(), &role.anchor));
         let producers =

@@ -14,11 +14,11 @@ impl Cluster {
         Err(Failure::usage("this s3mq was built without Kafka; build it with `--features kafka`"))
     }
 
-    pub(crate) fn of_worker(args: &KafkaArgs) -> Result<Self, Failure> {
+    pub(crate) fn for_worker(args: &KafkaArgs) -> Result<Self, Failure> {
         Self::new(args)
     }
 
-    pub(crate) fn of_child(_: &KafkaInfo) -> Result<Self, Failure> {
+    pub(crate) fn for_child(_: &KafkaInfo) -> Result<Self, Failure> {
         Self::new(&KafkaArgs::default())
     }
 

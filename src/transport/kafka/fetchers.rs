@@ -89,7 +89,7 @@ impl<C: ConsumerContext + 'static> Fetchers<C> {
         let mut bytes = 0;
         for record in first.into_iter().chain(waiting).take(MAX_RECORDS) {
             let record = record?;
-            let tag = RecordHeader::of(&record).filter(|tag| tag.run == run);
+            let tag = RecordHeader::parse(&record).filter(|tag| tag.run == run);
             match fetched.back_mut().filter(|last| last.go_on_with(record.partition(), tag)) {
                 Some(last) => last.push(&record, tag),
                 None => fetched.push_back(Records::new(&record, tag)),

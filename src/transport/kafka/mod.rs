@@ -52,11 +52,11 @@ impl Cluster {
     /// Checks the options, without connecting.
     pub(crate) fn new(args: &KafkaArgs) -> Result<Self, Failure> {
         args.kafka_topic.as_deref().map(names::check_topic).transpose()?;
-        Ok(Self { args: args.clone(), settings: Settings::of(args)? })
+        Ok(Self { args: args.clone(), settings: Settings::new(args)? })
     }
 
     /// The cluster of a worker, which chooses only how it connects.
-    pub(crate) fn of_worker(args: &KafkaArgs) -> Result<Self, Failure> {
+    pub(crate) fn for_worker(args: &KafkaArgs) -> Result<Self, Failure> {
         let flags = [
             args.kafka_topic.as_ref().map(|_| "--kafka-topic"),
             args.kafka_partitions.map(|_| "--kafka-partitions"),
@@ -72,8 +72,8 @@ impl Cluster {
     }
 
     /// The cluster of a process that was started with [`child_environment`](Self::child_environment).
-    pub(crate) fn of_child(info: &KafkaInfo) -> Result<Self, Failure> {
-        Ok(Self { args: KafkaArgs::default(), settings: Settings::of_child(&info.settings)? })
+    pub(crate) fn for_child(info: &KafkaInfo) -> Result<Self, Failure> {
+        Ok(Self { args: KafkaArgs::default(), settings: Settings::for_child(&info.settings)? })
     }
 
     /// The variables that give a child the address and the secrets.

@@ -18,7 +18,7 @@ use super::client::{Refusal, TIMEOUT};
 pub(super) struct Queue<'a>(pub(super) *mut c::rd_kafka_queue_t, PhantomData<&'a ()>);
 
 impl<'a> Queue<'a> {
-    pub(super) fn of<C: rdkafka::ClientContext>(client: &'a rdkafka::client::Client<C>) -> Self {
+    pub(super) fn new<C: rdkafka::ClientContext>(client: &'a rdkafka::client::Client<C>) -> Self {
         // SAFETY: the client outlives the queue.
         Self(unsafe { c::rd_kafka_queue_new(client.native_ptr()) }, PhantomData)
     }
@@ -60,7 +60,7 @@ impl<'a> Request<'a> {
         admin: &'a AdminClient<DefaultClientContext>,
         call: impl FnOnce(*mut c::rd_kafka_t, *mut c::rd_kafka_AdminOptions_t, *mut c::rd_kafka_queue_t),
     ) -> Self {
-        let (client, queue) = (admin.inner().native_ptr(), Queue::of(admin.inner()));
+        let (client, queue) = (admin.inner().native_ptr(), Queue::new(admin.inner()));
         // SAFETY: a request copies its options, and an error needs no buffer of size 0.
         unsafe {
             let options = c::rd_kafka_AdminOptions_new(client, c::rd_kafka_admin_op_t::RD_KAFKA_ADMIN_OP_ANY);

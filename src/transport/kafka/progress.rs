@@ -59,7 +59,7 @@ pub(super) fn to_list(topic: &str, partitions: &Partitions) -> KafkaResult<Topic
 }
 
 /// Reads what a group has committed. Partitions without a commit are left out.
-pub(super) fn of_list(list: &TopicPartitionList) -> KafkaResult<Partitions> {
+pub(super) fn from_list(list: &TopicPartitionList) -> KafkaResult<Partitions> {
     let mut partitions = Partitions::new();
     for element in list.elements() {
         element.error()?;

@@ -53,7 +53,7 @@ impl Entry {
     }
 }
 
-pub(super) fn of_flags(properties: &[Property]) -> Result<Vec<Entry>, Failure> {
+pub(super) fn from_flags(properties: &[Property]) -> Result<Vec<Entry>, Failure> {
     let mut entries = Vec::new();
     for property in properties {
         entries.extend(translate(property, "--kafka-config")?);
@@ -61,7 +61,7 @@ pub(super) fn of_flags(properties: &[Property]) -> Result<Vec<Entry>, Failure> {
     Ok(entries)
 }
 
-pub(super) fn of_file(path: &Path) -> Result<Vec<Entry>, Failure> {
+pub(super) fn from_file(path: &Path) -> Result<Vec<Entry>, Failure> {
     let file = format!("--kafka-properties {}", path.display());
     let text = input::read_text(path).map_err(|error| Failure::usage(format!("{file}: {error}")))?;
     let text = text.replace("\r\n", "\n");
@@ -208,7 +208,7 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, bytes).unwrap();
         let args = KafkaArgs { kafka_properties: Some(file.path().into()), ..KafkaArgs::default() };
-        Settings::of(&args).map_err(|failure| failure.message)
+        Settings::new(&args).map_err(|failure| failure.message)
     }
 
     #[test]

@@ -23,7 +23,7 @@ use super::fetchers::{Fetcher, Fetchers};
 use super::limits::{StatsWatcher, watched};
 use super::names::Address;
 use super::partitions::readers;
-use super::progress::{Partitions, Progress, of_list, to_list};
+use super::progress::{Partitions, Progress, from_list, to_list};
 use super::record::{Kind, Records};
 use super::{KafkaTopic, ReceiveError};
 use crate::exit::Failure;
@@ -316,7 +316,7 @@ async fn committed(
     if !partitions.is_empty() {
         let list = to_list(topic, &partitions)?;
         partitions
-            .extend(blocking(client, |client| of_list(&client.committed_offsets(list, ATTEMPT)?)).await?);
+            .extend(blocking(client, |client| from_list(&client.committed_offsets(list, ATTEMPT)?)).await?);
     }
     Ok(partitions)
 }

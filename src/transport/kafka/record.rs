@@ -72,7 +72,7 @@ impl RecordHeader {
     }
 
     /// `None` for the record of another program.
-    pub(super) fn of(record: &BorrowedMessage<'_>) -> Option<Self> {
+    pub(super) fn parse(record: &BorrowedMessage<'_>) -> Option<Self> {
         let (run, bytes) = header(record, C_HEADER)?.split_first_chunk()?;
         let (producer, bytes) = bytes.split_first_chunk()?;
         let (drawn, bytes) = bytes.split_first_chunk()?;

@@ -63,13 +63,13 @@ const RESERVED: [(&str, Option<&str>); 13] = [
 pub(super) struct Settings(Properties);
 
 impl Settings {
-    pub(super) fn of(args: &KafkaArgs) -> Result<Self, Failure> {
+    pub(super) fn new(args: &KafkaArgs) -> Result<Self, Failure> {
         let mut given = Vec::new();
         if let Some(path) = &args.kafka_properties {
             // The file may serve other programs too.
-            given.extend(properties::of_file(path)?.into_iter().filter(|entry| !is_reserved(&entry.key)));
+            given.extend(properties::from_file(path)?.into_iter().filter(|entry| !is_reserved(&entry.key)));
         }
-        for entry in properties::of_flags(&args.kafka_config)? {
+        for entry in properties::from_flags(&args.kafka_config)? {
             if is_reserved(&entry.key) {
                 return Err(entry.wrong(format!("s3mq decides {} itself; leave it out", entry.key)));
             }
@@ -101,7 +101,7 @@ impl Settings {
     }
 
     /// The connection is this host's own, whatever was `recorded`.
-    pub(super) fn of_child(recorded: &Properties) -> Result<Self, Failure> {
+    pub(super) fn for_child(recorded: &Properties) -> Result<Self, Failure> {
         let connection = std::env::var(VARIABLE).ok().and_then(|text| serde_json::from_str(&text).ok());
         let mut all: Properties = connection
             .ok_or_else(|| Failure::usage("this host has no address of Kafka; give it --kafka-bootstrap"))?;
@@ -195,9 +195,9 @@ pub(super) fn is_of_connection(key: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn of(flags: &str) -> Settings {
+    fn settings(flags: &str) -> Settings {
         let kafka_config = flags.split_whitespace().map(Into::into).collect();
-        Settings::of(&KafkaArgs {
+        Settings::new(&KafkaArgs {
             kafka_config,
             kafka_bootstrap: Some("unused".into()),
             ..KafkaArgs::default()
@@ -218,13 +218,13 @@ mod tests {
             ("", ("", ""), "16384"),
             ("batch.size=70000", ("max.message.bytes", "65536"), "70000"),
         ] {
-            assert_eq!(of(flags).fitted_to(&with(key, limit)).recorded()["batch.size"], bytes);
+            assert_eq!(settings(flags).fitted_to(&with(key, limit)).recorded()["batch.size"], bytes);
         }
     }
 
     #[test]
     fn the_client_or_the_topic_may_compress() {
-        let by = |flags, of_topic| of(flags).compression(&with("compression.type", of_topic));
+        let by = |flags, of_topic| settings(flags).compression(&with("compression.type", of_topic));
         assert_eq!(by("", "producer"), None);
         assert_eq!(by("compression.codec=lz4", "producer").unwrap(), "Kafka's compression.type=lz4");
         assert_eq!(by("", "zstd").unwrap(), "Kafka's compression.type=zstd");
@@ -232,7 +232,7 @@ mod tests {
 
     #[test]
     fn results_say_how_partitions_are_chosen() {
-        let recorded = of("").recorded();
+        let recorded = settings("").recorded();
         assert_eq!(recorded["partitioner"], "murmur2_random");
         assert_eq!(recorded[STICKY_MS], "10");
     }
@@ -240,8 +240,8 @@ mod tests {
     #[test]
     fn the_time_on_a_partition_follows_the_linger() {
         for (flags, ms) in [("linger.ms=100", 200), ("queue.buffering.max.ms=2.5", 5), ("linger.ms=0", 0)] {
-            assert_eq!(of(flags).sticky_time(), Duration::from_millis(ms));
-            assert_eq!(of(flags).recorded()[STICKY_MS], ms.to_string());
+            assert_eq!(settings(flags).sticky_time(), Duration::from_millis(ms));
+            assert_eq!(settings(flags).recorded()[STICKY_MS], ms.to_string());
         }
     }
 
@@ -253,7 +253,7 @@ mod tests {
             ("", "SSL_CERT_FILE", None),
             ("", "SSL_CERT_DIR", None),
         ] {
-            assert_eq!(of(flags).config_with(|name| name == variable).get(CA_LOCATION), location);
+            assert_eq!(settings(flags).config_with(|name| name == variable).get(CA_LOCATION), location);
         }
     }
 }

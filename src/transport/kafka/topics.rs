@@ -39,7 +39,7 @@ pub(super) struct Topics {
     existing: Option<String>,
     /// What no rate has yet. It is noted before it is created, since an interruption may come in between.
     unused: Mutex<Vec<Address>>,
-    of_rates: Mutex<BTreeMap<Rate, Vec<Address>>>,
+    rate_table: Mutex<BTreeMap<Rate, Vec<Address>>>,
 }
 
 impl Topics {
@@ -85,8 +85,8 @@ impl Topics {
                 "the topic's max.message.bytes can't be read, so batches are small; for high rates, give --kafka-config batch.size",
             );
         }
-        let (unused, of_rates) = Default::default();
-        Ok(Self { info, compression, settings, probe, admin, existing, unused, of_rates })
+        let (unused, rate_table) = Default::default();
+        Ok(Self { info, compression, settings, probe, admin, existing, unused, rate_table })
     }
 
     /// Fails with this `advice` if a new topic would stay for good. It asks to delete one that doesn't exist.
@@ -214,12 +214,12 @@ impl Transport for Topics {
         for _ in 0..run.processes.tables {
             names.push(self.provide().await?.to_string());
         }
-        lock(&self.of_rates).insert(rate, std::mem::take(&mut *lock(&self.unused)));
+        lock(&self.rate_table).insert(rate, std::mem::take(&mut *lock(&self.unused)));
         Ok(names)
     }
 
     async fn clean_up(&self, run: &RunArgs, rate: Rate) -> Result<(), Failure> {
-        let addresses = lock(&self.of_rates).get(&rate).cloned().unwrap_or_default();
+        let addresses = lock(&self.rate_table).get(&rate).cloned().unwrap_or_default();
         self.remove(run, &addresses).await
     }
 
@@ -292,7 +292,7 @@ mod tests {
             ("acks=0", 1, ("flush.messages", "1"), false),
         ] {
             let kafka_config = vec![acks.into(), "bootstrap.servers=unused".into()];
-            let settings = Settings::of(&KafkaArgs { kafka_config, ..KafkaArgs::default() }).unwrap();
+            let settings = Settings::new(&KafkaArgs { kafka_config, ..KafkaArgs::default() }).unwrap();
             let (words, found) =
                 durability(&settings, replicas, &[(key.to_owned(), value.to_owned())].into());
             assert_eq!(found, is_durable, "{words}");

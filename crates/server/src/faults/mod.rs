@@ -74,7 +74,7 @@ impl Plan {
     where
         F: Future<Output = Result<HttpResponse, HttpError>>,
     {
-        let summary = RequestSummary::of(&request);
+        let summary = RequestSummary::new(&request);
         let decision = self.decide(&summary);
         // As on a slow network: a write takes effect late. A read returns what is there now, but its answer is late.
         let writes = [Method::PUT, Method::POST, Method::DELETE].contains(request.method());
@@ -191,7 +191,7 @@ impl Plan {
 
 impl RequestSummary {
     /// Expects a path-style request, whose path is the bucket and the key.
-    fn of(request: &Request<Body>) -> Self {
+    fn new(request: &Request<Body>) -> Self {
         let path = request.uri().path();
         let path = path.strip_prefix('/').unwrap_or(path);
         let key = path.split_once('/').map_or("", |(_, key)| key);

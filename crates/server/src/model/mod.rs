@@ -50,7 +50,7 @@ enum Operation {
 
 impl Operation {
     /// Returns `Get` for every GET of an object, since it isn't known yet whether the object exists.
-    fn of<T>(request: &Request<T>) -> Self {
+    fn classify<T>(request: &Request<T>) -> Self {
         let is_conditional =
             || [IF_MATCH, IF_NONE_MATCH].iter().any(|header| request.headers().contains_key(header));
         let path = request.uri().path().trim_start_matches('/');
@@ -227,7 +227,7 @@ impl LatencyModel {
     {
         let (uri, bytes) = (request.uri().clone(), sent_bytes(&request));
         let (is_put, is_of_bucket) =
-            (request.method() == Method::PUT, Operation::of(&request) == Operation::List);
+            (request.method() == Method::PUT, Operation::classify(&request) == Operation::List);
         let longest = Duration::from_millis(self.model.key_lock_ms.into());
         let pause = || longest.mul_f64(self.random.lock().random());
         let lock = match longest.is_zero() || is_of_bucket {
@@ -256,12 +256,12 @@ impl LatencyModel {
         F: Future<Output = Result<HttpResponse, HttpError>>,
     {
         let (mut timer, begun_ns) = (Timer::new(), monotonic_ns());
-        let operation = Operation::of(&request);
+        let operation = Operation::classify(&request);
         let deviate = draw(&mut *self.random.lock());
         let times = self.model.times(operation);
         let time_ns = times.at_ns(deviate);
         if matches!(operation, Operation::Put | Operation::PutConditional | Operation::Delete) {
-            let arrived_ns = begun_ns + times.of_body_ns(sent_bytes(&request));
+            let arrived_ns = begun_ns + times.transfer_ns(sent_bytes(&request));
             timer.until_ns(arrived_ns + time_ns / 2).await;
             let answer = work(request).await?;
             timer.until_ns(arrived_ns + time_ns).await;
@@ -275,7 +275,7 @@ impl LatencyModel {
         let (times, time_ns) = if is_absent { (absent, absent_ns) } else { (times, time_ns) };
         // The answer to a HEAD has the length of the body, but not the body.
         let received = if operation == Operation::Head { 0 } else { length(&answer).unwrap_or(0) };
-        timer.until_ns(begun_ns + time_ns + times.of_body_ns(received)).await;
+        timer.until_ns(begun_ns + time_ns + times.transfer_ns(received)).await;
         Ok(answer)
     }
 }
@@ -310,7 +310,11 @@ mod tests {
         ] {
             let request = Request::builder().method(method).uri(uri);
             let request = condition.into_iter().fold(request, |request, name| request.header(name, "*"));
-            assert_eq!(Operation::of(&request.body(()).unwrap()), operation, "{method} {uri} {condition:?}");
+            assert_eq!(
+                Operation::classify(&request.body(()).unwrap()),
+                operation,
+                "{method} {uri} {condition:?}"
+            );
         }
     }
 

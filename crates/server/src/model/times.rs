@@ -89,7 +89,7 @@ impl Times {
     }
 
     /// The additional time for a body, in nanoseconds.
-    pub(super) fn of_body_ns(&self, bytes: u64) -> u64 {
+    pub(super) fn transfer_ns(&self, bytes: u64) -> u64 {
         self.bytes_per_second.map_or(0, |per_second| (bytes as f64 / per_second * 1e9) as u64)
     }
 }
@@ -167,8 +167,8 @@ mod tests {
     #[test]
     fn a_body_takes_its_bytes_by_the_bandwidth() {
         let mut entries = vec![("p50_ms", 1.0), ("p99_ms", 2.0)];
-        assert_eq!(Times::try_from(table(&entries)).unwrap().of_body_ns(1 << 30), 0);
+        assert_eq!(Times::try_from(table(&entries)).unwrap().transfer_ns(1 << 30), 0);
         entries.push((BANDWIDTH, 1e6));
-        assert_eq!(Times::try_from(table(&entries)).unwrap().of_body_ns(2_500), 2_500_000);
+        assert_eq!(Times::try_from(table(&entries)).unwrap().transfer_ns(2_500), 2_500_000);
     }
 }

@@ -321,7 +321,8 @@ async fn a_worker_without_kafka_is_named_before_the_first_rate() {
     with_kafka.has_kafka = true;
     let workers = [world.worker_with(with_kafka, 0), world.worker("b")];
     let leader = world.spawn(|run, stop| async move {
-        let leader = Leader::of(run, BUILD, 2, Duration::from_secs(5), None, &stop).await.unwrap();
+        let leader =
+            Leader::gather_workers(run, BUILD, 2, Duration::from_secs(5), None, &stop).await.unwrap();
         leader.require_kafka().await.err().unwrap().message
     });
     says(&leader.ends_within(10).await, "worker b has no address of Kafka");

@@ -202,7 +202,7 @@ impl World {
         let mut config = config_of(flags, directory.path());
         config.info.store = "http://private:9000".to_owned();
         self.spawn(|run, stop| async move {
-            let leader = match Leader::of(run, BUILD, workers, JOIN, None, &stop).await {
+            let leader = match Leader::gather_workers(run, BUILD, workers, JOIN, None, &stop).await {
                 Ok(leader) => Box::new(leader),
                 Err(failure) => return (Vec::new(), failure.message),
             };

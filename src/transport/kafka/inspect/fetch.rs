@@ -58,7 +58,7 @@ impl Fetcher {
         max_records: usize,
         max_bytes: usize,
     ) -> Result<RecordRange, Code> {
-        let (client, log) = (self.client.client().native_ptr(), Queue::of(self.client.client()));
+        let (client, log) = (self.client.client().native_ptr(), Queue::new(self.client.client()));
         // SAFETY: the client outlives the call. The topic is destroyed once, after its consumer has stopped.
         let mut stretch = unsafe {
             check(c::rd_kafka_set_log_queue(client, log.0))?;

@@ -16,7 +16,7 @@ use crate::transport::kafka::native::{Request, array, check_error, slice, text};
 const IN_FLIGHT: usize = 50;
 
 /// A broker lists only the groups that the user may describe, and doesn't say if there are others.
-pub(super) fn of(inspector: &Inspector) -> Groups {
+pub(super) fn describe(inspector: &Inspector) -> Groups {
     let deadline = Instant::now() + TIMEOUT;
     let mut groups = Groups::default();
     let (names, listed) = list(inspector).unwrap_or_else(|code| (Vec::new(), Err(code)));

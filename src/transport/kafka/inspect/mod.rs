@@ -164,6 +164,6 @@ impl Source for Inspector {
     }
 
     fn groups(&self) -> Groups {
-        groups::of(self)
+        groups::describe(self)
     }
 }
