@@ -209,7 +209,7 @@ impl Assertion {
 
     /// Whether the commit interval alone takes up about all of the latency that the assertion allows: a message that is
     /// sent right after a commit waits for a whole interval.
-    pub(crate) fn is_within_the_wait(&self, commit_interval: Duration) -> bool {
+    pub(crate) fn is_below_commit_wait(&self, commit_interval: Duration) -> bool {
         // Leaves room for the time that the store takes.
         const ROOM: f64 = 1.1;
         let wait = self.share_of_interval().map(|share| share * commit_interval.as_secs_f64() * ROOM);
@@ -402,7 +402,7 @@ mod tests {
     #[test]
     fn a_commit_interval_leaves_no_room_for_a_shorter_latency() {
         let is_within =
-            |text: &str| text.parse::<Assertion>().unwrap().is_within_the_wait(Duration::from_secs(1));
+            |text: &str| text.parse::<Assertion>().unwrap().is_below_commit_wait(Duration::from_secs(1));
         assert!(["p99<1s", "p50<500ms", "max<=1s", "mean<0.5s"].into_iter().all(is_within));
         assert!(!["p99<1.2s", "p50<700ms", "cost<1", "lost=0", "p99>1ms"].into_iter().any(is_within));
     }

@@ -38,7 +38,7 @@ impl Deployment {
     /// The bill for the `traffic` of a rate.
     pub(super) fn bill(&self, traffic: &Traffic, rate: Rate) -> Bill {
         let parts = self.charges(traffic);
-        let idle_usd_per_month = self.usd_per_month(self.idle_load(), self.resting().subscriptions());
+        let idle_usd_per_month = self.usd_per_month(self.idle_load(), self.without_acks().subscriptions());
         Bill { usd_per_month: parts.total(), parts, floor: self.floor(traffic, rate), idle_usd_per_month }
     }
 
@@ -93,16 +93,16 @@ impl Deployment {
     }
 
     /// The same without acknowledgements to save.
-    fn resting(&self) -> Self {
-        let mut resting = self.clone();
-        resting.subscription.iter_mut().for_each(|(options, _)| options.ack_interval = options.lease);
-        resting
+    fn without_acks(&self) -> Self {
+        let mut without_acks = self.clone();
+        without_acks.subscription.iter_mut().for_each(|(options, _)| options.ack_interval = options.lease);
+        without_acks
     }
 
     /// The requests a second of all consumers while nothing is sent.
     pub(crate) fn idle_load(&self) -> Load {
         let lists = self.all_followers() / IDLE_LIST_INTERVAL.as_secs_f64();
-        Load { gets: self.idle_polls(), lists, ..Load::default() } + self.resting().subscriptions()
+        Load { gets: self.idle_polls(), lists, ..Load::default() } + self.without_acks().subscriptions()
     }
 
     /// The checkpoints that the store holds at the retention or, without one, after a month. Each lists all data files.

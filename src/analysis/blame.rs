@@ -14,7 +14,7 @@ const FAR: f64 = 2.0;
 const MIN_EXCESS_US: f64 = 20_000.0;
 
 /// Whether enough messages and batches were measured to advise from their times.
-pub(super) fn has_enough_to_advise(step: &StepReport) -> bool {
+pub(super) fn has_enough_samples(step: &StepReport) -> bool {
     step.consumer.latency.as_ref().is_some_and(|latency| latency.count >= 50) && step.producer.files >= 5
 }
 
@@ -33,7 +33,7 @@ pub(super) enum Blame {
 pub(super) fn blame(step: &StepReport, interval_us: f64, may_shorten: bool) -> Vec<Blame> {
     let stages = &step.consumer.stages;
     let sealed = stages.iter().find(|stage| stage.stage == Stage::Sealed);
-    let Some(sealed) = sealed.filter(|_| has_enough_to_advise(step)) else { return Vec::new() };
+    let Some(sealed) = sealed.filter(|_| has_enough_samples(step)) else { return Vec::new() };
     let mean_us: f64 = stages.iter().map(|stage| stage.mean_us).sum();
     let waiting_us = waiting_us(step, interval_us).unwrap_or(0.0);
     let interval = (may_shorten && waiting_us > mean_us / 2.0).then(|| Blame::Interval(waiting_us / mean_us));

@@ -106,20 +106,20 @@ impl RunSet {
     }
 
     /// Why this set can't be compared with another one: the settings that differ, one line for each.
-    pub(crate) fn unlike(&self, other: &Self) -> Vec<String> {
+    pub(crate) fn differences_from(&self, other: &Self) -> Vec<String> {
         differences(&self.settings(), &other.settings())
     }
 
     /// Why this set can't be compared with planned runs of these settings and rates, as far as that is known before they
     /// are made.
-    pub(crate) fn unlike_planned(&self, info: &RunInfo, rates: &[Rate]) -> Vec<String> {
+    pub(crate) fn differences_from_planned(&self, info: &RunInfo, rates: &[Rate]) -> Vec<String> {
         let mut mine = self.settings();
         mine.iter_mut().for_each(|settings| settings.server = None);
-        let mut unlike = differences(&mine, &[Settings::planned(info)]);
+        let mut differences_from = differences(&mine, &[Settings::planned(info)]);
         if !rates.iter().any(|rate| self.rates().contains(rate)) {
-            unlike.push("they have no rate in common".to_owned());
+            differences_from.push("they have no rate in common".to_owned());
         }
-        unlike
+        differences_from
     }
 }
 
@@ -234,7 +234,7 @@ impl Comparison {
                 match values(limit.figure, &sides) {
                     Ok(values)
                         if has_enough
-                            && clock_share(limit.figure, &sides, &values) > limit.room(&values).abs() =>
+                            && clock_share(limit.figure, &sides, &values) > limit.headroom(&values).abs() =>
                     {
                         comparison.failures.push(format!("{what}: the hosts' clocks leave it open"));
                     }
@@ -389,9 +389,10 @@ impl Sustained {
 
 /// Notes that help to interpret the comparison of two sets.
 fn notes(before: &RunSet, after: &RunSet) -> Vec<String> {
-    let unlike = before.unlike(after);
-    let mut notes =
-        Vec::from_iter((!unlike.is_empty()).then(|| format!("made differently: {}", unlike.join("; "))));
+    let differences_from = before.differences_from(after);
+    let mut notes = Vec::from_iter(
+        (!differences_from.is_empty()).then(|| format!("made differently: {}", differences_from.join("; "))),
+    );
     let defaults = Vec::from_iter(later_kafka_defaults(&[before.settings(), after.settings()].concat()));
     if !defaults.is_empty() {
         notes.push(format!(
@@ -471,7 +472,7 @@ impl fmt::Display for Limit {
 
 impl Limit {
     /// By how much more a latency could grow, relative to the first set.
-    fn room(&self, [before, after]: &[Vec<f64>; 2]) -> f64 {
+    fn headroom(&self, [before, after]: &[Vec<f64>; 2]) -> f64 {
         1.0 + self.share - geometric_mean(after) / geometric_mean(before)
     }
 

@@ -100,7 +100,7 @@ pub(crate) fn interval_in_words(bounds: &Bounds) -> String {
 
 /// Whether the difference between two runs in a percentile may be chance: their intervals overlap. Without an upper end,
 /// the lower one is mirrored at the measured value, or a short run would differ from no slower one.
-pub(super) fn differ_by_noise(a: &StepReport, b: &StepReport, percentile: f64) -> bool {
+pub(super) fn intervals_overlap(a: &StepReport, b: &StepReport, percentile: f64) -> bool {
     let ends = |step: &StepReport| {
         let (bounds, seconds) = (step.bounds(percentile)?, Figure::Percentile(percentile).value(step).ok()?);
         let mirrored_us = || ((seconds * 1e6).powi(2) / bounds.low_us as f64) as u64;
@@ -146,8 +146,8 @@ mod tests {
     fn runs_whose_intervals_overlap_differ_by_noise() {
         let (bounded, open) = (with_p99(200, 250, Some(300)), with_p99(200, 250, None));
         let slower = with_p99(290, 330, None);
-        assert!(differ_by_noise(&bounded, &slower, 99.0) && differ_by_noise(&slower, &bounded, 99.0));
-        assert!(differ_by_noise(&open, &slower, 99.0));
-        assert!(!differ_by_noise(&open, &with_p99(320, 330, None), 99.0));
+        assert!(intervals_overlap(&bounded, &slower, 99.0) && intervals_overlap(&slower, &bounded, 99.0));
+        assert!(intervals_overlap(&open, &slower, 99.0));
+        assert!(!intervals_overlap(&open, &with_p99(320, 330, None), 99.0));
     }
 }

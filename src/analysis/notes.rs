@@ -3,7 +3,7 @@
 use s3mq_queue::WaitReason;
 use s3mq_queue::storage::advice_on_slow_gets;
 
-use super::blame::has_enough_to_advise;
+use super::blame::has_enough_samples;
 use crate::measure::Stage;
 use crate::model::events::ConsumerSummary;
 use crate::model::result::StepReport;
@@ -49,7 +49,7 @@ pub(super) fn obstacles(step: &StepReport) -> impl Iterator<Item = String> {
     });
     let p50_us = |stage| step.consumer.stages.iter().find(|row| row.stage == stage).map(|row| row.p50_us);
     let fetched_and_stored =
-        p50_us(Stage::Fetched).zip(p50_us(Stage::Stored)).filter(|_| has_enough_to_advise(step));
+        p50_us(Stage::Fetched).zip(p50_us(Stage::Stored)).filter(|_| has_enough_samples(step));
     let slow_gets =
         fetched_and_stored.and_then(|(get, put)| advice_on_slow_gets(get, put)).map(str::to_owned);
     stalls(step).into_iter().chain(throttling(step)).chain(of_consumers).chain(slow_gets)

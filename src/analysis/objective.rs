@@ -35,7 +35,7 @@ impl RunContext {
     /// The same, as far as its run can tell. Without an objective, a rate is what it was measured to be.
     pub(crate) fn decision(&self, step: &StepReport) -> Decision {
         match self.is_met(step) {
-            false if self.is_excused(step) || is_open(&self.objective, step) => Decision::Undecided,
+            false if self.is_kafka_limited(step) || is_open(&self.objective, step) => Decision::Undecided,
             true if self.objective.is_empty() => Decision::Met,
             false if self.objective.is_empty() || step.verdict.outcome == Outcome::Lossy => Decision::Missed,
             _ => decision(&self.objective, step),
@@ -43,7 +43,7 @@ impl RunContext {
     }
 
     /// Whether a rate fails, and might not without a limit of Kafka's client or a quota.
-    pub(super) fn is_excused(&self, step: &StepReport) -> bool {
+    pub(super) fn is_kafka_limited(&self, step: &StepReport) -> bool {
         let limits = step.kafka_limits;
         if limits.is_empty() || self.is_met(step) || step.verdict.outcome == Outcome::Lossy {
             return false;
@@ -65,11 +65,11 @@ impl RunContext {
 
     /// Whether a rate may fail because of s3mq, its machine or a quota, and not because of the transport.
     pub(super) fn is_held_back(&self, step: &StepReport) -> bool {
-        self.is_excused(step) || (step.verdict.harness_bound && step.kafka_limits.held_back_ms == 0)
+        self.is_kafka_limited(step) || (step.verdict.harness_bound && step.kafka_limits.held_back_ms == 0)
     }
 
     /// Whether a rate costs more than the objective allows.
-    pub(super) fn is_too_dear(&self, step: &StepReport) -> bool {
+    pub(super) fn is_too_expensive(&self, step: &StepReport) -> bool {
         self.objective.iter().any(|one| one.max_usd().is_some() && one.failure(step).is_some())
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::measure::{Latencies, LatencySummary, PercentileRow, Percentiles, Sections};
 use crate::model::events::{ReceivedInterval, SentInterval};
-use crate::model::groups::{Assignment, had_by_all};
+use crate::model::groups::{Assignment, received_by_all};
 use crate::model::result::{BesidePause, PauseEffect};
 
 /// One interval of all processes.
@@ -212,7 +212,8 @@ impl Timeline {
             consumer.lag_us = lag_us.or(consumer.lag_us);
         }
         self.sent += row.sent;
-        let had = had_by_all(self.consumers.iter().map(|consumer| (consumer.assignment, consumer.messages)));
+        let had =
+            received_by_all(self.consumers.iter().map(|consumer| (consumer.assignment, consumer.messages)));
         row.backlog = self.sent.saturating_sub(had);
         row.lag_us = self.consumers.iter().filter_map(|consumer| consumer.lag_us).max();
         row.send_delay = send_delays.summary();

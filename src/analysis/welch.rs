@@ -51,20 +51,20 @@ impl LogRatio {
 
     /// The two-sided p-value of the hypothesis that the true ratio differs from 1 by at most a factor of `1 + margin`.
     pub(crate) fn p_value(&self, margin: f64) -> f64 {
-        (2.0 * self.beyond(self.mean.abs() - margin.ln_1p())).min(1.0)
+        (2.0 * self.tail_probability(self.mean.abs() - margin.ln_1p())).min(1.0)
     }
 
     /// The p-value of the hypothesis that the true ratio is at most `limit`. If it is small, the ratio is higher.
     pub(crate) fn p_value_above(&self, limit: f64) -> f64 {
-        self.beyond(self.mean - limit.ln())
+        self.tail_probability(self.mean - limit.ln())
     }
 
     /// The p-value of the hypothesis that the true ratio is at least `limit`. If it is small, the ratio is lower.
     pub(crate) fn p_value_below(&self, limit: f64) -> f64 {
-        self.beyond(limit.ln() - self.mean)
+        self.tail_probability(limit.ln() - self.mean)
     }
 
-    fn beyond(&self, distance: f64) -> f64 {
+    fn tail_probability(&self, distance: f64) -> f64 {
         self.distribution().map_or(1.0, |t| t.sf(distance / self.standard_error))
     }
 

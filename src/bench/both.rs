@@ -11,7 +11,7 @@ use crate::model::units::Rate;
 /// Runs each rate on one transport and then on the other, so that both see the machine and the network alike.
 pub(crate) async fn sweep(session: &mut Session, runs: &Runs) -> Result<(), Failure> {
     check(session, &runs.rates).await?;
-    part_directories(session, runs.resumes)?;
+    assign_directories(session, runs.resumes)?;
     let (mut configs, mut steps) = (Vec::new(), Vec::new());
     for side in &session.sides {
         let mut config = Config { rates: runs.rates.clone(), ..side.config.clone() };
@@ -19,7 +19,7 @@ pub(crate) async fn sweep(session: &mut Session, runs: &Runs) -> Result<(), Fail
         configs.push(config);
     }
     for (config, _) in configs.iter().zip(&steps).filter(|(_, kept)| !kept.is_empty()) {
-        session.has_figures_in(&config.output.output_dir);
+        session.add_result_directory(&config.output.output_dir);
     }
     let swept = async {
         for rate in &runs.rates {
@@ -27,7 +27,7 @@ pub(crate) async fn sweep(session: &mut Session, runs: &Runs) -> Result<(), Fail
                 if config.rates.contains(rate) {
                     session.sweep(&Config { rates: vec![*rate], ..config.clone() }, steps).await?;
                 }
-                session.turn();
+                session.next_transport();
             }
         }
         Ok::<_, Failure>(())
@@ -52,7 +52,7 @@ pub(crate) async fn capacity(
     found: impl Fn(TransportKind, Found),
 ) -> Result<(), Failure> {
     check(session, &[capacity.first]).await?;
-    part_directories(session, false)?;
+    assign_directories(session, false)?;
     let mut judged = Ok(());
     let searched = async {
         for _ in 0..session.sides.len() {
@@ -63,7 +63,7 @@ pub(crate) async fn capacity(
                 Err(failure) if transport == TransportKind::Delta => judged = Err(failure),
                 Err(_) => {}
             }
-            session.turn();
+            session.next_transport();
         }
         Ok(())
     }
@@ -85,7 +85,7 @@ async fn check(session: &Session, rates: &[Rate]) -> Result<(), Failure> {
 }
 
 /// Gives each transport its directory. Earlier results are replaced, unless the bench `resumes` them.
-fn part_directories(session: &mut Session, resumes: bool) -> Result<(), Failure> {
+fn assign_directories(session: &mut Session, resumes: bool) -> Result<(), Failure> {
     if !resumes {
         session.earlier.add_all(&session.output_dir);
     } else if !rates_in(&session.output_dir).is_empty() {

@@ -50,7 +50,7 @@ impl Capacity {
     /// Refuses an objective that the commit interval leaves no room for, whatever the rate.
     pub(crate) fn check(objective: &[Assertion], run: &RunArgs) -> Result<(), Failure> {
         let interval = run.commit.interval();
-        let Some(limit) = objective.iter().find(|one| one.is_within_the_wait(interval)) else {
+        let Some(limit) = objective.iter().find(|one| one.is_below_commit_wait(interval)) else {
             return Ok(());
         };
         Err(Failure::usage(format!(

@@ -14,7 +14,7 @@ use crate::measure::{Commit, Lateness};
 use crate::model::bill::{Loads, RoleLoads};
 use crate::model::config::RunArgs;
 use crate::model::events::{Consumed, Ended, Produced};
-use crate::model::groups::{Assignment, had_by_all};
+use crate::model::groups::{Assignment, received_by_all};
 use crate::model::lease::{LeaseLoss, LostLease};
 use crate::model::result::Process;
 use crate::model::role::{Kind, Role, ready_timeout};
@@ -146,7 +146,9 @@ impl Roles {
 
     /// The number of messages that every group has received.
     pub(super) fn received(&self) -> u64 {
-        had_by_all(self.with_kind(Kind::Consumer).map(|consumer| (consumer.assignment, consumer.messages)))
+        received_by_all(
+            self.with_kind(Kind::Consumer).map(|consumer| (consumer.assignment, consumer.messages)),
+        )
     }
 
     /// The lateness of each table's commits for each group.

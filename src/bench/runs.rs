@@ -6,7 +6,7 @@ use super::files::Files;
 use super::{BenchError, Config, Session};
 use crate::analysis::{self, Assertion, RateResult, Upgrade, rates_in};
 use crate::exit::{Exit, Failure};
-use crate::model::groups::not_whole;
+use crate::model::groups::loss_reason;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 use crate::output::console::{self, say};
@@ -91,7 +91,7 @@ pub(super) fn refuse_lossy(step: &StepReport) -> Result<(), Failure> {
     if step.verdict.outcome != Outcome::Lossy {
         return Ok(());
     }
-    let message = format!("rate {}: {}", step.rate, not_whole(&step.subscriptions));
+    let message = format!("rate {}: {}", step.rate, loss_reason(&step.subscriptions));
     Err(Failure { exit: Exit::Lossy, message })
 }
 

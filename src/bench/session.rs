@@ -67,7 +67,7 @@ impl Session {
     }
 
     /// Gives the next transport its turn.
-    pub(super) fn turn(&mut self) {
+    pub(super) fn next_transport(&mut self) {
         self.sides.rotate_left(1);
     }
 
@@ -84,12 +84,12 @@ impl Session {
             Sweep { config, transport, launcher, output_dir, stop, console, steps, earlier }.run().await;
         self.has_results |= !steps.is_empty();
         if !steps.is_empty() || matches!(swept, Err(BenchError::CutShort)) {
-            self.has_figures_in(&config.output.output_dir);
+            self.add_result_directory(&config.output.output_dir);
         }
         Ok(swept?)
     }
 
-    pub(super) fn has_figures_in(&mut self, directory: &Path) {
+    pub(super) fn add_result_directory(&mut self, directory: &Path) {
         if self.directories.iter().all(|known| known != directory) {
             self.directories.push(directory.to_owned());
         }

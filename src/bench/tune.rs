@@ -123,7 +123,7 @@ async fn confirm(session: &mut Session, tried: &mut [Candidate], max: Seconds) -
             let longer = session.config_with(|run| {
                 run.commit = one.config.info.run.commit.clone();
                 run.group_commit = one.config.info.run.group_commit;
-                run.last_at_most(max);
+                run.limit_duration(max);
             })?;
             one.config.info = RunInfo { until_decided: true, ..longer.info };
             one.run(session).await?;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::analysis::timeline::TimelineRow;
 use crate::measure::Trend;
 use crate::model::events::{Consumed, ConsumerSummary, Produced, ProducerSummary};
-use crate::model::groups::{SubscriptionReport, not_whole};
+use crate::model::groups::{SubscriptionReport, loss_reason};
 use crate::model::lease::{LeaseLossCause, LostLease};
 use crate::model::result::{Outcome, Process, Verdict};
 use crate::model::units::Rate;
@@ -56,7 +56,7 @@ pub(super) fn verdict(evidence: &Evidence<'_>) -> (Verdict, bool) {
         reasons.extend(evidence.falling_behind());
     } else {
         // This isn't just a consumer that had not caught up: messages that it had not read yet don't count as lost.
-        reasons.push(not_whole(evidence.subscriptions));
+        reasons.push(loss_reason(evidence.subscriptions));
     }
     let is_behind = |consumer: &&Process<Consumed>| {
         // An interruption doesn't wait for the drain deadline.

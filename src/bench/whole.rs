@@ -98,7 +98,7 @@ fn add_producers(a: ProducerSummary, b: ProducerSummary) -> ProducerSummary {
         interrupted: a.interrupted || b.interrupted,
         store_server: a.store_server.or(b.store_server),
         wall_clock_step_us: larger_step(a.wall_clock_step_us, b.wall_clock_step_us),
-        store_clock: surer_clock(a.store_clock, b.store_clock),
+        store_clock: more_precise_clock(a.store_clock, b.store_clock),
         store_stalls: longer_stalls(a.store_stalls, b.store_stalls),
         requests: add_requests(a.requests, &b.requests),
         running_requests: add_requests(a.running_requests, &b.running_requests),
@@ -141,7 +141,7 @@ fn add_consumers(a: ConsumerSummary, b: ConsumerSummary) -> ConsumerSummary {
         last_version: a.last_version.max(b.last_version),
         receiving_seconds: a.receiving_seconds.max(b.receiving_seconds),
         wall_clock_step_us: larger_step(a.wall_clock_step_us, b.wall_clock_step_us),
-        store_clock: surer_clock(a.store_clock, b.store_clock),
+        store_clock: more_precise_clock(a.store_clock, b.store_clock),
         store_stalls: longer_stalls(a.store_stalls, b.store_stalls),
         recovery_seconds,
         pause: a.pause.or(b.pause),
@@ -185,7 +185,7 @@ fn larger_step(a_us: i64, b_us: i64) -> i64 {
 }
 
 /// The reading of the store's clock with the smaller uncertainty. On one host, it holds for all processes.
-fn surer_clock(a: Option<StoreClock>, b: Option<StoreClock>) -> Option<StoreClock> {
+fn more_precise_clock(a: Option<StoreClock>, b: Option<StoreClock>) -> Option<StoreClock> {
     a.into_iter().chain(b).min_by_key(|clock| clock.uncertainty_us)
 }
 

@@ -72,7 +72,7 @@ async fn clean(args: Args, stop: &CancellationToken) -> Result<Exit, Failure> {
     if let Some(cluster) = &cluster {
         let confirm = |found: &[String]| {
             found.iter().for_each(|line| say(line));
-            let ask = || futures::executor::block_on(stop.run_until_cancelled(is_agreed_to()));
+            let ask = || futures::executor::block_on(stop.run_until_cancelled(confirm()));
             Ok(args.yes || tokio::task::block_in_place(ask).ok_or_else(interrupted)??)
         };
         cluster.clean(confirm).await?;
@@ -94,7 +94,7 @@ async fn clean_run(args: &Args, run: &LakePath) -> Result<(), Failure> {
         "{run}: the objects of a run, {} its results",
         if args.results { "with" } else { "without" }
     ));
-    match args.yes || is_agreed_to().await? {
+    match args.yes || confirm().await? {
         true => say(&format!("deleted {} objects", fleet::clean(&store, &run.prefix, args.results).await?)),
         false => say("nothing was deleted"),
     }
@@ -124,7 +124,7 @@ async fn clean_tables(args: Args) -> Result<Exit, Failure> {
     for (table, objects) in &tables {
         say(&format!("{}: {} objects", table.describe(), grouped(*objects)));
     }
-    if !args.yes && !is_agreed_to().await? {
+    if !args.yes && !confirm().await? {
         say("nothing was deleted");
         return Ok(Exit::Ok);
     }
@@ -160,7 +160,7 @@ async fn superseded(locks: &[Lease]) -> String {
     select_all(locks.iter().map(|lock| Box::pin(lock.superseded()))).await.0
 }
 
-async fn is_agreed_to() -> Result<bool, Failure> {
+async fn confirm() -> Result<bool, Failure> {
     if !stdin().is_terminal() {
         return Err(Failure::usage(
             "cannot prompt for confirmation: standard input is not a terminal; give --yes",

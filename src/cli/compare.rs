@@ -53,7 +53,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let after = RunSet::below(&after, upgrade).map_err(Failure::usage)?;
     Limit::check(&args.fail_on, [before.len(), after.len()]).map_err(Failure::usage)?;
     if !args.force {
-        refuse(&before.unlike(&after)).map_err(Failure::usage)?;
+        refuse(&before.differences_from(&after)).map_err(Failure::usage)?;
     }
     let text = if args.markdown { markdown::render_comparison } else { findings::render_comparison };
     compare(&before, &after, &args.fail_on, text)?;
@@ -61,14 +61,14 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
 }
 
 /// Refuses runs that were made differently: the settings could be the cause of any difference.
-fn refuse(unlike: &[String]) -> Result<(), String> {
+fn refuse(differences_from: &[String]) -> Result<(), String> {
     const SHOWN: usize = 6;
-    match unlike.is_empty() {
+    match differences_from.is_empty() {
         true => Ok(()),
         false => Err(format!(
             "these runs are made differently, which `s3mq compare --force` overlooks: {}{}",
-            unlike[..unlike.len().min(SHOWN)].join("; "),
-            if unlike.len() > SHOWN { "; and more" } else { "" }
+            differences_from[..differences_from.len().min(SHOWN)].join("; "),
+            if differences_from.len() > SHOWN { "; and more" } else { "" }
         )),
     }
 }
@@ -143,13 +143,13 @@ pub(super) struct Baseline {
 impl Baseline {
     /// Refuses a bench whose results could not be compared with the baseline, as far as that is known before it runs.
     pub(super) fn check(&self, info: &RunInfo, rates: &[Rate]) -> Result<(), Failure> {
-        refuse(&self.runs.unlike_planned(info, rates)).map_err(Failure::usage)
+        refuse(&self.runs.differences_from_planned(info, rates)).map_err(Failure::usage)
     }
 
     /// Compares the results in these directories with the baseline.
     pub(super) fn compare(&self, directories: &[PathBuf]) -> Result<(), Failure> {
         let after = RunSet::read(directories, upgrade).map_err(Failure::runtime)?;
-        refuse(&self.runs.unlike(&after)).map_err(Failure::runtime)?;
+        refuse(&self.runs.differences_from(&after)).map_err(Failure::runtime)?;
         compare(&self.runs, &after, &self.limits, findings::render_comparison)
     }
 }

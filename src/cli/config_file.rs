@@ -103,8 +103,9 @@ fn flags_of_file(
         if is_overridden && option.get_long() != Some(KAFKA_CONFIG) {
             continue;
         }
-        let mut own = flags_of_value(option, found_beside(file, option, value).as_ref().unwrap_or(value))
-            .map_err(|problem| wrong(&problem))?;
+        let mut own =
+            flags_of_value(option, resolve_beside_config(file, option, value).as_ref().unwrap_or(value))
+                .map_err(|problem| wrong(&problem))?;
         if is_overridden {
             merge_properties(&mut own, option, given);
         }
@@ -145,7 +146,7 @@ fn option_named<'a>(command: &'a Command, name: &str) -> Option<&'a Arg> {
 }
 
 /// The path of a file that an option names, if it is beside `config` and not in the working directory.
-fn found_beside(config: &Path, option: &Arg, value: &Value) -> Option<Value> {
+fn resolve_beside_config(config: &Path, option: &Arg, value: &Value) -> Option<Value> {
     let (kind, text) = (option.get_value_names()?.first()?, value.as_str()?);
     // A bare word is one of the option's names, such as `r2`.
     let takes_file = kind == "FILE" || (kind.ends_with("|FILE") && text.contains(['.', '/']));

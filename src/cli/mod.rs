@@ -178,7 +178,7 @@ pub fn parse<Args: Parser>() -> Args {
 /// Parses the command line and the environment variables, and runs the command.
 pub fn main() -> ExitCode {
     s3mq_system::name_process("s3mq");
-    if first_process::is_this() {
+    if first_process::is_pid_one() {
         return first_process::run().unwrap_or_else(|error| {
             exit_code(Err(Failure::runtime(format!("cannot run as the first process: {error}"))))
         });
@@ -221,7 +221,7 @@ pub fn main() -> ExitCode {
 /// that failed keeps its own message, which says more.
 fn exit_code(outcome: Result<Exit, Failure>) -> ExitCode {
     let outcome = match outcome {
-        Ok(Exit::Ok) => console::all_said().map_err(Failure::runtime).map(|()| Exit::Ok),
+        Ok(Exit::Ok) => console::check_stdout().map_err(Failure::runtime).map(|()| Exit::Ok),
         outcome => outcome,
     };
     let exit = outcome.unwrap_or_else(|failure| {

@@ -19,7 +19,7 @@ pub(crate) struct Assignment {
 }
 
 /// The number of messages that every group has received, given the seat and the message count of each consumer.
-pub(crate) fn had_by_all(consumers: impl Iterator<Item = (Assignment, u64)>) -> u64 {
+pub(crate) fn received_by_all(consumers: impl Iterator<Item = (Assignment, u64)>) -> u64 {
     let (mut had, mut fewest) = (BTreeMap::<_, u64>::new(), BTreeMap::new());
     for (assignment, messages) in consumers {
         *had.entry(assignment).or_default() += messages;
@@ -42,7 +42,7 @@ pub(crate) struct SubscriptionReport {
 }
 
 /// Says that a rate is lossy, and for which of its `subscriptions`.
-pub(crate) fn not_whole(subscriptions: &[SubscriptionReport]) -> String {
+pub(crate) fn loss_reason(subscriptions: &[SubscriptionReport]) -> String {
     let lossy = subscriptions.iter().filter(|one| !one.summary.is_whole());
     let names: Vec<_> = lossy.map(|one| format!("`{}`", one.name)).collect();
     let to = match names.len() {

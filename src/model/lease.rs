@@ -41,14 +41,10 @@ pub(crate) struct LostLease {
 }
 
 impl LeaseLoss {
-    /// `stood_still_within` says how long the process didn't run within a time that ends now.
-    pub(crate) fn new(
-        at_us: i64,
-        lease: Duration,
-        stood_still_within: impl FnOnce(Duration) -> Duration,
-    ) -> Self {
+    /// `paused_within` says how long the process didn't run within a time that ends now.
+    pub(crate) fn new(at_us: i64, lease: Duration, paused_within: impl FnOnce(Duration) -> Duration) -> Self {
         // It takes a lease to lose it, and up to another to notice.
-        let stood_still = stood_still_within(2 * lease);
+        let stood_still = paused_within(2 * lease);
         Self {
             at_us,
             lease_seconds: lease.as_secs_f64(),

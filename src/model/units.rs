@@ -102,7 +102,7 @@ fn duration(text: &str) -> Option<f64> {
 }
 
 /// The error for a text that is not `what`.
-fn is_not(text: &str, what: &str) -> String {
+fn parse_error(text: &str, what: &str) -> String {
     let hint = if text.contains(',') { "; give one value, without a comma" } else { "" };
     format!("`{text}` is not {what}{hint}")
 }
@@ -113,7 +113,7 @@ pub(crate) fn count<T: TryFrom<u64>>(
 ) -> impl Fn(&str) -> Result<T, String> + Clone {
     move |text| {
         let count = text.parse().ok().or_else(|| whole(parse(text, COUNTS)?));
-        let count = count.ok_or_else(|| is_not(text, "a count, such as 3 or 10k"))?;
+        let count = count.ok_or_else(|| parse_error(text, "a count, such as 3 or 10k"))?;
         match (range.start_bound(), range.end_bound()) {
             (Bound::Included(least), _) if count < *least => Err(format!("must be at least {least}")),
             (_, Bound::Included(most)) if count > *most => Err(format!("must be at most {most}")),
@@ -133,7 +133,7 @@ fn whole(value: f64) -> Option<u64> {
 pub fn parse_bytes(text: &str) -> Result<u64, String> {
     parse(text, SIZES)
         .and_then(whole)
-        .ok_or_else(|| is_not(text, "a number of bytes, such as 300, 300B or 1KiB"))
+        .ok_or_else(|| parse_error(text, "a number of bytes, such as 300, 300B or 1KiB"))
 }
 
 /// Milliseconds, such as `100`, `100ms` or `2s`: a whole number from 1 to a day.
@@ -205,7 +205,7 @@ impl FromStr for Rate {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         parse(text.strip_suffix("/s").unwrap_or(text), COUNTS)
-            .ok_or_else(|| is_not(text, "a number of messages, such as 20000 or 20k"))?
+            .ok_or_else(|| parse_error(text, "a number of messages, such as 20000 or 20k"))?
             .try_into()
     }
 }
@@ -293,7 +293,7 @@ impl FromStr for Seconds {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         match duration(text) {
             Some(value) => value.try_into(),
-            None => Err(is_not(text, "a number of seconds, such as 30, 30s or 5m")),
+            None => Err(parse_error(text, "a number of seconds, such as 30, 30s or 5m")),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Writes lines for people and for scripts, and shows the progress bar, which is hidden while a line is written. If the
 //! reader has closed the pipe, output is dropped. Any other failure to write standard output, such as a full disk, fails
-//! the command at its end ([`all_said`]).
+//! the command at its end ([`check_stdout`]).
 
 use std::io::{self, ErrorKind, IsTerminal, Write, stderr, stdout};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -27,7 +27,7 @@ fn bar() -> Option<ProgressBar> {
 }
 
 /// Calls `write` while the progress bar is hidden. Otherwise the output would continue the bar's line.
-fn beside_bar<T>(write: impl FnOnce() -> T) -> T {
+fn with_bar_hidden<T>(write: impl FnOnce() -> T) -> T {
     match bar() {
         Some(bar) => bar.suspend(write),
         None => write(),
@@ -55,13 +55,13 @@ pub(crate) fn say_json(value: &impl Serialize) {
 }
 
 fn write_line(line: &str) {
-    beside_bar(|| {
+    with_bar_hidden(|| {
         let mut out = stdout().lock();
-        said(writeln!(out, "{line}").and_then(|()| out.flush()));
+        record_write(writeln!(out, "{line}").and_then(|()| out.flush()));
     });
 }
 
-fn said(written: io::Result<()>) {
+fn record_write(written: io::Result<()>) {
     if let Err(error) = written
         && error.kind() != ErrorKind::BrokenPipe
     {
@@ -73,12 +73,12 @@ fn said(written: io::Result<()>) {
 pub(crate) fn show(message: &clap::Error) {
     let shown = message.print().and_then(|()| stdout().flush());
     if !message.use_stderr() {
-        said(shown);
+        record_write(shown);
     }
 }
 
 /// Returns an error if not all lines could be written to standard output.
-pub(crate) fn all_said() -> Result<(), String> {
+pub(crate) fn check_stdout() -> Result<(), String> {
     LOST_OUTPUT.get().map_or(Ok(()), |error| Err(format!("standard output could not be written: {error}")))
 }
 
@@ -87,7 +87,7 @@ pub(crate) struct Log;
 
 impl Write for Log {
     fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
-        beside_bar(|| stderr().write(lines))
+        with_bar_hidden(|| stderr().write(lines))
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -103,7 +103,7 @@ pub(crate) fn lock_directory(directory: &Path) -> io::Result<File> {
 
 /// Renames a partial file that another process left behind to its final name. Does nothing if there is none.
 pub(crate) fn promote(target: &Path) -> io::Result<()> {
-    unless_missing(target, fs::rename(partial_name(target), target))
+    ignore_not_found(target, fs::rename(partial_name(target), target))
 }
 
 /// Removes a file of an earlier run, whole or partial. Does nothing if there is none.
@@ -113,7 +113,7 @@ pub(crate) fn discard(target: &Path) -> io::Result<()> {
 
 /// Removes the file of this very name. Does nothing if there is none.
 pub(crate) fn remove(file: &Path) -> io::Result<()> {
-    unless_missing(file, fs::remove_file(file))
+    ignore_not_found(file, fs::remove_file(file))
 }
 
 fn is_written_in_place(target: &Path) -> bool {
@@ -124,7 +124,7 @@ fn is_written_in_place(target: &Path) -> bool {
 }
 
 /// Adds the file's name to an error, and ignores that the file doesn't exist.
-fn unless_missing(path: &Path, done: io::Result<()>) -> io::Result<()> {
+fn ignore_not_found(path: &Path, done: io::Result<()>) -> io::Result<()> {
     match done {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(named(path, &error)),
         _ => Ok(()),

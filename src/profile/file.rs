@@ -54,7 +54,7 @@ impl File {
         self.warnings.push(text.replace(char::is_control, " "));
     }
 
-    fn leave_open(&mut self, key: &str, why: &str) {
+    fn comment_out(&mut self, key: &str, why: &str) {
         self.comment(&format!("Fill in: {why}."));
         self.line(&format!("# {key} ="));
         self.warnings.push(format!("fill in `{key}`: {why}").replace(char::is_control, " "));
@@ -100,7 +100,7 @@ impl Profile {
             &|file| self.compression(file, payload_file.is_some()),
             &|file| self.processes(file),
             &|file| self.storage(file),
-            &|file| file.leave_open("slo", "how late a message may be, such as \"p99<1s\""),
+            &|file| file.comment_out("slo", "how late a message may be, such as \"p99<1s\""),
         ];
         for part in parts {
             if !file.text.ends_with("\n\n") {
@@ -160,8 +160,8 @@ impl Profile {
             } else {
                 format!("no record is stamped with a time in the last {long}")
             };
-            file.leave_open("rate", &format!("messages a second at the peak; {why}{current}"));
-            return file.leave_open("average-rate", "the same on average");
+            file.comment_out("rate", &format!("messages a second at the peak; {why}{current}"));
+            return file.comment_out("average-rate", "the same on average");
         };
         // Which of a compacted topic's empty offsets were markers can't be told.
         let share = if sample.has_markers && !self.is_compacted { sample.density() } else { 1.0 };
@@ -197,10 +197,10 @@ impl Profile {
             file.comment(&format!("Messages a second in the busiest {span}, from {since}.{burst}"));
             file.line(&format!("rate = {}", rate(peak.rate * share)));
         } else {
-            file.leave_open("rate", &format!("messages a second at the peak; {}", unordered(peak.rate)));
+            file.comment_out("rate", &format!("messages a second at the peak; {}", unordered(peak.rate)));
         }
         if !window.is_in_order(sample) {
-            return file.leave_open("average-rate", &format!("the average; {}", unordered(window.rate())));
+            return file.comment_out("average-rate", &format!("the average; {}", unordered(window.rate())));
         }
         let messages = grouped((window.count() as f64 * share).round() as u64);
         let doubts = [
@@ -226,14 +226,14 @@ impl Profile {
             ),
         ];
         doubts.iter().filter(|(applies, _)| *applies).for_each(|(_, text)| file.warn(text));
-        if let Some(first_ms) = window.trimmed_ms.filter(|_| !window.is_cut()) {
+        if let Some(first_ms) = window.trimmed_ms.filter(|_| !window.is_truncated()) {
             let held_ms = (window.times_ms.end - first_ms).max(1000);
             let (held, since) = (about(held_ms), rate(per_second(window.count() as f64 * share, held_ms)));
             file.warn(&format!(
                 "`average-rate` takes the topic as idle until the last {held}; if earlier records were deleted by hand, write {since}"
             ));
         }
-        let cut = if window.is_cut() { " Earlier ones have been removed." } else { "" };
+        let cut = if window.is_truncated() { " Earlier ones have been removed." } else { "" };
         let markers =
             if share < 1.0 { " Transaction markers are left out, by their share of the sample." } else { "" };
         file.comment(&format!("{messages} messages in the last {long}.{cut}{markers}"));
@@ -244,8 +244,8 @@ impl Profile {
         let sample = &self.sample;
         if sample.records.is_empty() {
             let why = sample.problem.as_deref().unwrap_or("there is no record to read");
-            file.leave_open("message-size", &format!("the mean size of a value, such as \"300B\"; {why}"));
-            return file.leave_open("keys", "how many different keys there are, if any");
+            file.comment_out("message-size", &format!("the mean size of a value, such as \"300B\"; {why}"));
+            return file.comment_out("keys", "how many different keys there are, if any");
         }
         let value = sample.mean(|record| record.value.as_ref().map_or(0, Vec::len));
         let whole = sample.mean(super::Record::bytes);
@@ -304,7 +304,7 @@ impl Profile {
     fn compression(&self, file: &mut File, has_payloads: bool) {
         let (sample, codec) = (&self.sample, self.sample.compression());
         if sample.records.is_empty() {
-            file.leave_open(
+            file.comment_out(
                 "compression-ratio",
                 "if the topic is compressed, by which factor, such as 4; both bills depend on it",
             );
@@ -332,7 +332,7 @@ impl Profile {
         if !self.idle_groups.is_empty() {
             file.warn(&format!(
                 "groups without members that haven't read lately, or are those of Kafka's tools, are left out: {}",
-                some_of(&self.idle_groups)
+                first_names(&self.idle_groups)
             ));
         }
         if self.groups.by_name.is_empty() {
@@ -340,7 +340,7 @@ impl Profile {
         } else {
             self.groups(file);
         }
-        file.leave_open(
+        file.comment_out(
             "producers",
             &format!(
                 "how many processes write to the topic, which Kafka doesn't say; with the consumers of all groups, at most \
@@ -352,8 +352,8 @@ impl Profile {
     fn no_groups(&self, file: &mut File) {
         let why =
             self.groups.problem.as_deref().unwrap_or("none that this user may describe reads the topic");
-        file.leave_open("subscription", &format!("the consumer groups, such as [\"a\", \"b\"]; {why}"));
-        file.leave_open("consumers", "the members of each group");
+        file.comment_out("subscription", &format!("the consumer groups, such as [\"a\", \"b\"]; {why}"));
+        file.comment_out("consumers", "the members of each group");
         file.offer("With a subscription", |file| {
             self.subscription_type(file);
             file.set_group_timing();
@@ -380,7 +380,7 @@ impl Profile {
         if !memberless.is_empty() {
             file.warn(&format!(
                 "groups without members are billed, since they may have read lately: {}",
-                some_of(&memberless)
+                first_names(&memberless)
             ));
         }
         if consumers < largest || groups.len() > room {
@@ -405,7 +405,7 @@ impl Profile {
             self.subscription_type(file);
         }
         if largest == 0 {
-            return file.leave_open("consumers", "the members of each group; none has any now");
+            return file.comment_out("consumers", "the members of each group; none has any now");
         }
         let all: usize = groups.iter().map(|(_, members)| (*members).max(1)).sum();
         let mean = (all + groups.len() / 2) / groups.len();
@@ -429,26 +429,30 @@ impl Profile {
 
     fn storage(&self, file: &mut File) {
         let shape = &self.shape;
-        let is_cut = self.window.is_cut() && !self.is_compacted && shape.limit("retention.bytes").is_some();
-        let kept_ms =
-            if is_cut { Some(rounded(length(&self.window.times_ms))) } else { shape.limit("retention.ms") };
+        let is_truncated =
+            self.window.is_truncated() && !self.is_compacted && shape.limit("retention.bytes").is_some();
+        let kept_ms = if is_truncated {
+            Some(rounded(length(&self.window.times_ms)))
+        } else {
+            shape.limit("retention.ms")
+        };
         let without = "without one, a month's messages are priced";
         match kept_ms.map(exactly) {
             Some(kept) if parse_retention(&kept).is_ok() => {
-                if is_cut {
+                if is_truncated {
                     file.comment("What retention.bytes leaves.");
                 }
                 file.set("retention", kept);
             }
-            Some(kept) => file.leave_open(
+            Some(kept) => file.comment_out(
                 "retention",
                 &format!("from 10s to a year; the topic's is {kept}, and {without}"),
             ),
-            None if shape.configuration.is_empty() => file.leave_open(
+            None if shape.configuration.is_empty() => file.comment_out(
                 "retention",
                 &format!("such as \"7d\"; reading the topic's needs DescribeConfigs on it, and {without}"),
             ),
-            None => file.leave_open(
+            None => file.comment_out(
                 "retention",
                 &format!("such as \"30d\", up to a year; the topic's records never expire, and {without}"),
             ),
@@ -465,7 +469,7 @@ fn data_compression(codec: &str) -> DataCompression {
 }
 
 /// The first few names.
-fn some_of(names: &[String]) -> String {
+fn first_names(names: &[String]) -> String {
     const SHOWN: usize = 5;
     match names.split_at_checked(SHOWN) {
         Some((shown, more @ [_, ..])) => format!("{} and {} more", shown.join(", "), more.len()),

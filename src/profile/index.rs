@@ -120,7 +120,7 @@ impl<'a> Index<'a> {
     }
 
     /// Whether this answer of the broker hides records.
-    pub(super) fn misleads(&self, partition: usize, answer: Option<OffsetTime>) -> bool {
+    pub(super) fn hides_records(&self, partition: usize, answer: Option<OffsetTime>) -> bool {
         self.hidden.iter().any(|hidden| hidden.explains(partition, answer))
     }
 
@@ -155,7 +155,7 @@ impl<'a> Index<'a> {
             let is_ahead =
                 |first: &OffsetTime| first.offset < probe.offset && first.time_ms - probe.time_ms > ahead_ms;
             if let Some(first) =
-                first.filter(is_ahead).filter(|first| !self.misleads(partition, Some(*first)))
+                first.filter(is_ahead).filter(|first| !self.hides_records(partition, Some(*first)))
             {
                 let (_, last) = suspects.entry((partition, first.offset)).or_insert((first, probe.offset));
                 *last = probe.offset.max(*last);

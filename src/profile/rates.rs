@@ -87,11 +87,11 @@ impl Window {
             forerunners: 0,
             is_compacted,
         };
-        window.without_forerunners(index)
+        window.skip_early_outliers(index)
     }
 
     /// Begins later if the first few records that the topic ever got would take much of its time.
-    fn without_forerunners(self, index: &Index<'_>) -> Result<Self, Failure> {
+    fn skip_early_outliers(self, index: &Index<'_>) -> Result<Self, Failure> {
         let Range { start, end } = self.times_ms;
         let fullest = self.offsets.iter().enumerate().max_by_key(|(_, offsets)| length(offsets));
         let Some((partition, offsets)) = fullest.filter(|(_, offsets)| !offsets.is_empty()) else {
@@ -125,7 +125,7 @@ impl Window {
     }
 
     /// Whether it is shorter than the retention because records were removed.
-    pub(super) fn is_cut(&self) -> bool {
+    pub(super) fn is_truncated(&self) -> bool {
         self.trimmed_ms.is_some_and(|ms| ms <= self.times_ms.start + 1000 + MINUTE_MS)
     }
 
@@ -238,7 +238,7 @@ impl<'a> Curves<'a> {
         let times_ms = Vec::from_iter(times_ms.iter().copied().filter(is_wanted));
         for (asked_ms, firsts) in times_ms.iter().zip(self.index.source.first_since(&times_ms, partitions)?) {
             for (at, first) in partitions.iter().zip(firsts) {
-                if self.index.misleads(*at, first) {
+                if self.index.hides_records(*at, first) {
                     continue;
                 }
                 // When the offsets that compaction has emptied were written is unknown, so they are spread evenly.

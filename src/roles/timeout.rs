@@ -19,7 +19,7 @@ impl Timeout {
     }
 
     /// Extends the timeout by a pause of the bench.
-    pub(crate) fn put_off(&mut self, pause: Duration) {
+    pub(crate) fn extend(&mut self, pause: Duration) {
         self.until += pause;
     }
 
@@ -41,7 +41,7 @@ mod tests {
             assert_eq!(drain.ends(seconds(unanswered)), drain.until + seconds(longer), "{unanswered}");
         }
         let until = drain.ends(seconds(37));
-        drain.put_off(seconds(9));
+        drain.extend(seconds(9));
         assert_eq!(drain.ends(seconds(37)), until + seconds(9), "the bench stood still meanwhile");
     }
 }

@@ -10,7 +10,7 @@ use s3mq_system::{hangup_is_ignored, this_program};
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Whether this is process 1.
-pub(crate) fn is_this() -> bool {
+pub(crate) fn is_pid_one() -> bool {
     std::process::id() == 1
 }
 

@@ -53,7 +53,7 @@ impl Pauses {
         self.looked_ns.map_or(0, |looked_ns| now_ns.saturating_sub(looked_ns + LOOK_EVERY.as_nanos() as u64))
     }
 
-    fn look(&mut self, now_ns: u64) {
+    fn sample(&mut self, now_ns: u64) {
         let late_ns = self.late_ns(now_ns);
         if self.latest.len() == Self::KEPT {
             self.latest.pop_front();
@@ -77,7 +77,7 @@ fn pauses() -> MutexGuard<'static, Pauses> {
 }
 
 /// The sum of this process's pauses that ended within the last `time`. Zero without [`watch_pauses`].
-pub(crate) fn stood_still_within(time: Duration) -> Duration {
+pub(crate) fn paused_within(time: Duration) -> Duration {
     pauses().within(monotonic_ns(), time)
 }
 
@@ -87,7 +87,7 @@ pub fn watch_pauses() {
     let _ = QUOTA_AT_START.set(cpu_quota());
     let _ = std::thread::Builder::new().name("pauses".to_owned()).spawn(|| {
         loop {
-            pauses().look(monotonic_ns());
+            pauses().sample(monotonic_ns());
             std::thread::sleep(LOOK_EVERY);
         }
     });
@@ -221,7 +221,7 @@ mod tests {
     fn recent_pauses_add_up_and_one_that_just_ended_counts() {
         const MS: u64 = 1_000_000;
         let mut pauses = Pauses::NONE;
-        [0, 5_100, 5_200, 20_000, 20_100, 21_200, 22_300].into_iter().for_each(|ms| pauses.look(ms * MS));
+        [0, 5_100, 5_200, 20_000, 20_100, 21_200, 22_300].into_iter().for_each(|ms| pauses.sample(ms * MS));
         assert_eq!(pauses.longest_ns, 14_700 * MS);
         let within = |now_ms, ms| pauses.within(now_ms * MS, Duration::from_millis(ms)).as_millis();
         assert_eq!((within(22_350, 2_000), within(22_350, 3_000)), (2_000, 16_700));

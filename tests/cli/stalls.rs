@@ -53,11 +53,11 @@ impl RestartableServer {
     fn start(host: u8) -> Self {
         let address = TcpListener::bind(format!("127.0.0.{host}:0")).unwrap().local_addr().unwrap();
         let mut phoenix = Self { directory: tempfile::tempdir().unwrap(), address, store: None };
-        phoenix.rise();
+        phoenix.restart();
         phoenix
     }
 
-    fn rise(&mut self) {
+    fn restart(&mut self) {
         let server = s3mq(&format!("serve --listen {}", self.address))
             .arg("--data-dir")
             .arg(self.directory.path())
@@ -71,12 +71,12 @@ impl RestartableServer {
     }
 
     /// Kills it for a few seconds, in which whoever comes is treated like this.
-    fn dies_for(&mut self, for_seconds: u64, meanwhile: WhileDown) {
+    fn stop_for(&mut self, for_seconds: u64, meanwhile: WhileDown) {
         self.store = None;
         let stand_in = Placeholder::start(self.address, meanwhile);
         std::thread::sleep(Duration::from_secs(for_seconds));
         drop(stand_in);
-        self.rise();
+        self.restart();
     }
 }
 
@@ -140,7 +140,7 @@ fn a_store_that_fails_every_request_for_a_while_is_survived() {
         let producer = format!("producer --rate 100 --seconds-to-stream 10 {both}");
         let mut producer = store.s3mq(&producer).spawn();
         producer.wait_for_progress();
-        store.dies_for(6, meanwhile);
+        store.stop_for(6, meanwhile);
         let (producer, consumer) = (producer.finish(), consumer.finish());
         for (role, name) in [(&producer, "produced"), (&consumer, "consumed")] {
             role.exits(0);

@@ -149,7 +149,7 @@ impl Service<Request<Incoming>> for Served {
             let request = request.map(|body| idle_timeout::limited(body, work.idle_timeout));
             let mut response = match (&work.faults, link) {
                 (Some(faults), Some(link)) => {
-                    faults.around(request, link, |request| work.answer(request)).await?
+                    faults.intercept(request, link, |request| work.answer(request)).await?
                 }
                 _ => work.answer(request).await?,
             };
@@ -193,7 +193,7 @@ impl Work {
             }
         };
         match &self.model {
-            Some(model) => model.around(request, work).await,
+            Some(model) => model.intercept(request, work).await,
             None => work(request).await,
         }
     }

@@ -59,7 +59,7 @@ pub(super) fn page(all: &Objects, query: &Query<'_>) -> Page {
                 let prefix = &key[..query.prefix.len() + length];
                 page.prefixes.push(prefix.to_owned());
                 last = Some(Position::Prefix(prefix.to_owned()));
-                group_end = Some(past(prefix));
+                group_end = Some(prefix_successor(prefix));
                 break;
             }
             page.objects.push((key.clone(), object.clone()));
@@ -77,19 +77,19 @@ fn begin(query: &Query<'_>) -> Option<Bound<String>> {
     let prefix = query.prefix.to_owned();
     Some(match &query.after {
         Position::Key(key) if *key >= prefix => Bound::Excluded(key.clone()),
-        Position::Prefix(group) => Bound::Included(past(group)?.max(prefix)),
+        Position::Prefix(group) => Bound::Included(prefix_successor(group)?.max(prefix)),
         Position::Key(_) | Position::Start => Bound::Included(prefix),
     })
 }
 
 /// The least string above all strings with this prefix: the prefix with its last character replaced by the next one. `None`
 /// if there is no such string.
-fn past(prefix: &str) -> Option<String> {
-    let mut past = prefix.to_owned();
-    while let Some(last) = past.pop() {
+fn prefix_successor(prefix: &str) -> Option<String> {
+    let mut prefix_successor = prefix.to_owned();
+    while let Some(last) = prefix_successor.pop() {
         if let Some(next) = (last..=char::MAX).nth(1) {
-            past.push(next);
-            return Some(past);
+            prefix_successor.push(next);
+            return Some(prefix_successor);
         }
     }
     None
@@ -126,7 +126,7 @@ impl Position {
 }
 
 /// A name as it appears in a listing. Clients ask for URL encoding because XML can't hold every key.
-pub(super) fn shown(name: String, url: bool) -> String {
+pub(super) fn encode_name(name: String, url: bool) -> String {
     if url { utf8_percent_encode(&name, SHOWN).to_string() } else { name }
 }
 
@@ -145,9 +145,9 @@ pub(super) fn is_url(encoding: &Option<EncodingType>) -> bool {
 
 /// The entries of a page as S3 types.
 pub(super) fn rows(page: Page, url: bool) -> (Vec<Object>, Vec<CommonPrefix>) {
-    let prefix = |prefix| CommonPrefix { prefix: Some(shown(prefix, url)) };
+    let prefix = |prefix| CommonPrefix { prefix: Some(encode_name(prefix, url)) };
     let object = |(key, object): (String, Arc<blob::Object>)| Object {
-        key: Some(shown(key, url)),
+        key: Some(encode_name(key, url)),
         e_tag: Some(etag(&object.info)),
         size: Some(object.info.size as i64),
         last_modified: Some(Timestamp::from(object.info.modified)),

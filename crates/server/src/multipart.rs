@@ -80,7 +80,7 @@ impl UploadedPart {
 }
 
 /// The parts that a client lists to complete its upload.
-pub(super) fn chosen(
+pub(super) fn select_parts(
     uploaded: &BTreeMap<i32, Arc<UploadedPart>>,
     asked: &[CompletedPart],
 ) -> S3Result<Vec<Chunk>> {

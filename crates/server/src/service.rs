@@ -17,8 +17,8 @@ use super::budget::Chunk;
 use super::credentials::{Credentials, KnownKeys};
 use super::directory::{self, SessionCheck, Sessions, is_directory};
 use super::faults::{IgnoreCondition, RacyCondition};
-use super::listing::{Page, Position, Query, is_url, max_keys, page, rows, shown};
-use super::multipart::{MAX_PARTS, Upload, UploadedPart, Uploads, chosen};
+use super::listing::{Page, Position, Query, encode_name, is_url, max_keys, page, rows};
+use super::multipart::{MAX_PARTS, Upload, UploadedPart, Uploads, select_parts};
 use super::objects::{ReadConditions, condition, etag, only_version, receive, too_large, unreadable};
 use super::store::{Conditions, Store, failed, precondition_failed};
 
@@ -83,7 +83,7 @@ impl Service {
         &self,
         work: impl FnOnce(&Store) -> S3Result<T> + Send + 'static,
     ) -> S3Result<T> {
-        if self.store.blocks() { self.write_slowly(work).await } else { work(&self.store) }
+        if self.store.blocks() { self.write_blocking(work).await } else { work(&self.store) }
     }
 
     /// A page of a bucket's listing.
@@ -106,7 +106,7 @@ impl Service {
     }
 
     /// Runs a change that takes long even in memory, on a blocking thread.
-    pub(super) async fn write_slowly<T: Send + 'static>(
+    pub(super) async fn write_blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Store) -> S3Result<T> + Send + 'static,
     ) -> S3Result<T> {
@@ -192,9 +192,9 @@ impl S3 for Service {
         let (contents, common_prefixes) = rows(page, url);
         Ok(S3Response::new(ListObjectsV2Output {
             name: Some(input.bucket),
-            prefix: Some(shown(input.prefix.unwrap_or_default(), url)),
-            delimiter: input.delimiter.map(|delimiter| shown(delimiter, url)),
-            start_after: input.start_after.map(|key| shown(key, url)),
+            prefix: Some(encode_name(input.prefix.unwrap_or_default(), url)),
+            delimiter: input.delimiter.map(|delimiter| encode_name(delimiter, url)),
+            start_after: input.start_after.map(|key| encode_name(key, url)),
             encoding_type: input.encoding_type,
             max_keys: Some(max_keys as i32),
             key_count: Some(key_count as i32),
@@ -220,13 +220,13 @@ impl S3 for Service {
         let max_keys = max_keys(input.max_keys)?;
         let mut page = self.page(&input.bucket, &input.prefix, &input.delimiter, after, max_keys)?;
         let url = is_url(&input.encoding_type);
-        let next = page.next.take().map(|position| shown(position.name(), url));
+        let next = page.next.take().map(|position| encode_name(position.name(), url));
         let (contents, common_prefixes) = rows(page, url);
         Ok(S3Response::new(ListObjectsOutput {
             name: Some(input.bucket),
-            prefix: Some(shown(input.prefix.unwrap_or_default(), url)),
-            marker: Some(shown(input.marker.unwrap_or_default(), url)),
-            delimiter: input.delimiter.map(|delimiter| shown(delimiter, url)),
+            prefix: Some(encode_name(input.prefix.unwrap_or_default(), url)),
+            marker: Some(encode_name(input.marker.unwrap_or_default(), url)),
+            delimiter: input.delimiter.map(|delimiter| encode_name(delimiter, url)),
             encoding_type: input.encoding_type,
             max_keys: Some(max_keys as i32),
             is_truncated: Some(next.is_some()),
@@ -507,13 +507,14 @@ impl S3 for Service {
         // The upload stays until its object is written, so that a client can retry after a failed condition.
         let (attributes, pieces) =
             self.uploads.with(&input.upload_id, &input.bucket, &input.key, |upload| {
-                Ok::<_, s3s::S3Error>((upload.attributes.clone(), chosen(&upload.parts, &asked)?))
+                Ok::<_, s3s::S3Error>((upload.attributes.clone(), select_parts(&upload.parts, &asked)?))
             })??;
         let conditions = Conditions { if_match: input.if_match, if_none_match: input.if_none_match };
         let (bucket, key) = (input.bucket.clone(), input.key.clone());
         // Joining the parts takes long in memory, too.
-        let info =
-            self.write_slowly(move |store| store.put(&bucket, &key, &conditions, attributes, pieces)).await?;
+        let info = self
+            .write_blocking(move |store| store.put(&bucket, &key, &conditions, attributes, pieces))
+            .await?;
         self.uploads.0.lock().remove(&input.upload_id);
         Ok(S3Response::new(CompleteMultipartUploadOutput {
             location: Some(format!("/{}/{}", input.bucket, input.key)),

@@ -54,7 +54,7 @@ impl Answer {
         remarks.sort_by_key(|finding| finding.topic());
         let is_said = |finding: &&Finding| caveats[..in_full].contains(finding) || remarks.contains(finding);
         Sentences {
-            caveats: worded(&caveats, in_full).collect(),
+            caveats: render_caveats(&caveats, in_full).collect(),
             remarks: remarks.iter().map(ToString::to_string).collect(),
             further: findings.iter().filter(|finding| !is_said(finding)).map(ToString::to_string).collect(),
         }
@@ -77,7 +77,7 @@ impl Answer {
     fn fits(&self, caveats: &[&Finding], in_full: usize, remarks: &[&Finding]) -> bool {
         let verdict = format!("{} {}", self.mark(), self.headline);
         let sentences =
-            worded(caveats, in_full).chain(remarks.iter().map(ToString::to_string)).chain([verdict]);
+            render_caveats(caveats, in_full).chain(remarks.iter().map(ToString::to_string)).chain([verdict]);
         let lines = Vec::from_iter(sentences.flat_map(|sentence| wrapped(&sentence)));
         let words: usize = lines.iter().map(|line| line.split_whitespace().count()).sum();
         lines.len() + OTHER_LINES <= MAX_LINES && words + OTHER_WORDS <= MAX_WORDS
@@ -85,7 +85,7 @@ impl Answer {
 }
 
 /// The first caveats `in_full`, and the gist of the others.
-fn worded(caveats: &[&Finding], in_full: usize) -> impl Iterator<Item = String> {
+fn render_caveats(caveats: &[&Finding], in_full: usize) -> impl Iterator<Item = String> {
     let (full, cut) = caveats.split_at(in_full);
     full.iter().map(ToString::to_string).chain(cut.iter().map(|caveat| format!("{caveat:#}")))
 }

@@ -45,7 +45,7 @@ impl KeyFigure {
         }
         let floor =
             context.floor_seconds(step, 99.0).map(|floor| format!("floor about {}; ", latency(floor)));
-        let sure = Self::sure(step, 99.0).map(|sure| sure + "; ").unwrap_or_default();
+        let sure = Self::confidence(step, 99.0).map(|sure| sure + "; ").unwrap_or_default();
         let median = step.bounds(50.0).filter(|bounds| bounds.low_us > 0);
         let median = median.map(|bounds| format!(", {}", interval(bounds))).unwrap_or_default();
         let note = format!("{sure}{}median {p50}{median}", floor.unwrap_or_default());
@@ -53,17 +53,17 @@ impl KeyFigure {
     }
 
     /// The confidence interval of a percentile, if anything is known of it.
-    fn sure(step: &StepReport, percentile: f64) -> Option<String> {
+    fn confidence(step: &StepReport, percentile: f64) -> Option<String> {
         let bounds = step.bounds(percentile).filter(|bounds| bounds.low_us > 0)?;
         Some(format!("95 % sure: {}", interval(bounds)))
     }
 
     /// The percentiles of the objective other than p99.
-    fn limited(step: &StepReport, context: &RunContext) -> impl Iterator<Item = Self> {
+    fn objective_percentiles(step: &StepReport, context: &RunContext) -> impl Iterator<Item = Self> {
         context.percentiles(step).into_iter().filter(|&percentile| percentile != 99.0).filter_map(
             |percentile| {
                 let value = latency(Figure::Percentile(percentile).value(step).ok()?);
-                Some(Self::new(format!("p{percentile} latency"), value, Self::sure(step, percentile)?))
+                Some(Self::new(format!("p{percentile} latency"), value, Self::confidence(step, percentile)?))
             },
         )
     }
@@ -129,7 +129,7 @@ impl KeyFigure {
     /// `beside_kafka` if that ran too, and has its own figures.
     pub(super) fn all(step: &StepReport, context: &RunContext, beside_kafka: bool) -> Vec<Self> {
         let mut figures = Vec::from_iter(Self::latency(step, context));
-        figures.extend(Self::limited(step, context).chain(Self::catch_up(step)));
+        figures.extend(Self::objective_percentiles(step, context).chain(Self::catch_up(step)));
         if step.verdict.outcome != Outcome::Sustained {
             let note = format!("of {}; {} lost", grouped(step.to_receive()), grouped(step.consumer.lost()));
             figures.push(Self::new("messages received", grouped(step.consumer.received), note));

@@ -66,12 +66,12 @@ impl Answer {
     }
 
     /// Whether the other side costs less, or may.
-    fn is_dearer(&self) -> bool {
-        self.findings.iter().any(|finding| matches!(&finding.kind, Kind::Costs(costs) if costs.is_dearer()))
+    fn costs_more(&self) -> bool {
+        self.findings.iter().any(|finding| matches!(&finding.kind, Kind::Costs(costs) if costs.costs_more()))
     }
 
     pub(crate) fn is_good(&self) -> bool {
-        self.decision == Some(Decision::Met) && !self.is_dearer()
+        self.decision == Some(Decision::Met) && !self.costs_more()
     }
 
     fn add(&mut self, kinds: impl IntoIterator<Item = Kind>) {

@@ -45,13 +45,13 @@ impl Costs {
     }
 
     /// Whether the store costs more, or may.
-    pub(super) fn is_dearer(&self) -> bool {
+    pub(super) fn costs_more(&self) -> bool {
         self.usd > self.broker_usd
     }
 
     /// Whether it does, by a price that was given and a store that is real.
-    pub(super) fn is_surely_dearer(&self) -> bool {
-        self.is_dearer() && self.broker.is_some() && !self.is_embedded
+    pub(super) fn surely_costs_more(&self) -> bool {
+        self.costs_more() && self.broker.is_some() && !self.is_embedded
     }
 }
 
@@ -61,7 +61,7 @@ impl fmt::Display for Costs {
         let [own, other, by] = [*usd, *broker_usd, (usd - broker_usd).abs()].map(dollars);
         let costs = if self.is_billed { "costs" } else { "would cost" };
         let test = format!("at {store} prices this would cost {own} a month");
-        match (self.broker, self.is_embedded, self.is_dearer()) {
+        match (self.broker, self.is_embedded, self.costs_more()) {
             (Some(broker), true, _) => write!(f, "{test}; {broker} costs {other}"),
             (None, true, _) => write!(f, "{test}; Kafka an estimated {other} + machines"),
             (Some(broker), ..) if usd == broker_usd => write!(f, "{store} {costs} the same as {broker}"),
@@ -79,7 +79,7 @@ impl fmt::Display for Costs {
 }
 
 /// Why the bytes and the cost of a sustained rate may not be what its reader expects.
-pub(super) fn provisos(step: &StepReport, context: &RunContext) -> Vec<Kind> {
+pub(super) fn cost_caveats(step: &StepReport, context: &RunContext) -> Vec<Kind> {
     if step.verdict.outcome != Outcome::Sustained {
         return Vec::new();
     }
@@ -122,7 +122,7 @@ mod tests {
     #[test]
     fn the_cheaper_side_is_named_with_the_difference() {
         // Without a price, 1 MiB/s to one group for a day make $171.09 of traffic and $20.25 of disks.
-        for (usd, broker_usd_per_month, is_dearer, words) in [
+        for (usd, broker_usd_per_month, costs_more, words) in [
             (1_022.0, Some(600.0), true, "MinIO costs $422 a month more than the broker."),
             (100.0, Some(600.0), false, "MinIO costs $500 a month less than the broker."),
             (600.001, Some(600.0), false, "MinIO costs the same as the broker."),
@@ -131,7 +131,7 @@ mod tests {
         ] {
             let answer =
                 answer(&RunInfo { broker_usd_per_month, ..info_of("--retention 1d") }, &costing(usd));
-            assert!(answer.to_string().contains(words) && answer.is_dearer() == is_dearer, "{answer}");
+            assert!(answer.to_string().contains(words) && answer.costs_more() == costs_more, "{answer}");
             assert_eq!(answer.to_string().contains("assumes 3 zones"), broker_usd_per_month.is_none());
         }
     }

@@ -73,7 +73,7 @@ impl Plan {
             (Some(limit), [low, _]) if low > limit => Reach::TooExpensive,
             (Some(limit), [_, high]) if high > limit => Reach::DependsOnPolls,
             (Some(_), _) => Reach::Within,
-            _ if limit.is_within_the_wait(Duration::from_secs_f64(self.commit_seconds)) => Reach::TooSlow,
+            _ if limit.is_below_commit_wait(Duration::from_secs_f64(self.commit_seconds)) => Reach::TooSlow,
             _ => Reach::Unknown,
         }
     }

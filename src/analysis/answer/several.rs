@@ -4,7 +4,7 @@ use super::finding::{Finding, Kind};
 use super::side::store;
 use super::sweep::goal;
 use super::{Answer, KeyFigure, Side, Table, headline};
-use crate::analysis::doubt::differ_by_noise;
+use crate::analysis::doubt::intervals_overlap;
 use crate::analysis::figure::Figure;
 use crate::analysis::{Comparison, Decision, Sweep};
 use crate::model::result::StepReport;
@@ -124,7 +124,7 @@ fn leader(sweeps: &[Sweep], rate: Rate) -> String {
         ([(only, _)], _) => format!("only {} {passes}", only.name),
         (some, _) if some.len() < sweeps.len() => format!("{} of {} sweeps pass", some.len(), sweeps.len()),
         (_, [(name, lowest, best), (second, next, other), ..]) if next / lowest >= ALIKE => {
-            match differ_by_noise(best, other, 99.0) {
+            match intervals_overlap(best, other, 99.0) {
                 true => format!("these runs are too short to tell {name} and {second} apart in p99"),
                 false => format!("{name} has the lowest p99"),
             }

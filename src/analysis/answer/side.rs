@@ -1,7 +1,7 @@
 //! The rates of one store, cluster, run or candidate, and what is found in them.
 
 use super::finding::{Finding, Kind};
-use super::money::provisos;
+use super::money::cost_caveats;
 use crate::analysis::blame::{Blame, blame};
 use crate::analysis::notes::obstacles;
 use crate::analysis::{Decision, RunContext, unmet};
@@ -87,14 +87,14 @@ impl<'a> Side<'a> {
         if let Some(step) =
             failed.filter(|step| failed_too.is_some() || step.verdict.outcome != Outcome::Sustained)
         {
-            add(step, vec![Kind::Failure(why(step, context))]);
+            add(step, vec![Kind::Failure(failure_reason(step, context))]);
         }
         let higher = self
             .steps
             .iter()
             .find(|step| failed.is_some_and(|failed| step.rate > failed.rate) && context.is_met(step));
         add(shown, Vec::from_iter(higher.map(|step| Kind::HigherRatePasses(step.rate.grouped()))));
-        add(shown, store(context).chain(provisos(shown, context)).collect());
+        add(shown, store(context).chain(cost_caveats(shown, context)).collect());
         findings
     }
 
@@ -104,7 +104,7 @@ impl<'a> Side<'a> {
         // A shorter interval costs more, and adds to the load of a store that is behind already.
         let may_shorten = std::iter::once(step)
             .chain(failed)
-            .all(|step| step.verdict.outcome == Outcome::Sustained && !context.is_too_dear(step));
+            .all(|step| step.verdict.outcome == Outcome::Sustained && !context.is_too_expensive(step));
         let is_overloaded = step.machine_load.is_some_and(|load| load.is_overloaded_by_others());
         let is_met = context.is_met(step) && !context.limits(step).is_empty();
         let finding = |blame: Blame| {
@@ -142,9 +142,9 @@ pub(super) fn store(context: &RunContext) -> impl Iterator<Item = Kind> {
 /// What may have limited a rate, other than the store or the cluster.
 fn limits(step: &StepReport, context: &RunContext) -> impl Iterator<Item = Kind> {
     // A busy machine explains no bill.
-    let is_too_dear = step.verdict.outcome == Outcome::Sustained && context.is_too_dear(step);
+    let is_too_expensive = step.verdict.outcome == Outcome::Sustained && context.is_too_expensive(step);
     let load = step.machine_load.filter(|load| load.is_overloaded_by_others() && !context.is_met(step));
-    let load = load.filter(|_| !is_too_dear);
+    let load = load.filter(|_| !is_too_expensive);
     let including =
         if !step.has_store() || context.store.is_on_loopback { " (with any local server)" } else { "" };
     let busy = load.map(|load| Kind::BusyMachine { percent: 100.0 * load.others_share, including });
@@ -155,12 +155,12 @@ fn limits(step: &StepReport, context: &RunContext) -> impl Iterator<Item = Kind>
         step.verdict.harness_bound && (client_limit == 0 || step.verdict.outcome == Outcome::Sustained);
     let machine =
         step.verdict.reasons.iter().rev().nth(client_limit).filter(|_| is_known).cloned().map(Kind::Harness);
-    let kafka = if context.is_excused(step) { Kind::KafkaLimit } else { Kind::KafkaDelay };
+    let kafka = if context.is_kafka_limited(step) { Kind::KafkaLimit } else { Kind::KafkaDelay };
     [busy, machine, step.kafka_limits.in_words().map(kafka)].into_iter().flatten()
 }
 
 /// Why a rate fails.
-fn why(step: &StepReport, context: &RunContext) -> String {
+fn failure_reason(step: &StepReport, context: &RunContext) -> String {
     match step.verdict.outcome {
         Outcome::Sustained => unmet(&context.objective, step).unwrap_or_default(),
         Outcome::Collapsed => {

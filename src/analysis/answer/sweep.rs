@@ -11,7 +11,12 @@ use crate::model::store::StoreKind;
 
 impl Answer {
     /// An answer with the figures of `step`. `failed` is the first rate that fails, which may be the same.
-    pub(super) fn about(side: &Side, step: &StepReport, failed: Option<&StepReport>, verdict: &str) -> Self {
+    pub(super) fn for_rate(
+        side: &Side,
+        step: &StepReport,
+        failed: Option<&StepReport>,
+        verdict: &str,
+    ) -> Self {
         let context = side.context;
         let costs = Costs::new(step, context, ("the broker", step, context));
         let mut answer = Self {
@@ -32,7 +37,7 @@ impl Answer {
 
     /// The highest rate up to which all are sustained and meet the objective, and why the next one fails.
     pub(in crate::analysis) fn from_sweep(side: &Side) -> Option<Self> {
-        Some(Self::about(side, side.deciding()?, side.met()[1], &side.verdict()?))
+        Some(Self::for_rate(side, side.deciding()?, side.met()[1], &side.verdict()?))
     }
 
     /// The answer if a rate was lossy, which outweighs all else.
@@ -43,7 +48,7 @@ impl Answer {
             "at {} messages/s{place}, messages were lost, duplicated or reordered",
             step.rate.grouped()
         );
-        let mut answer = Self::about(side, step, None, &verdict);
+        let mut answer = Self::for_rate(side, step, None, &verdict);
         answer.add(losses(step).chain(step.verdict.reasons.iter().cloned()).map(Kind::Loss));
         Some(answer)
     }
@@ -61,7 +66,7 @@ impl Answer {
                 Some("the search ended before a higher rate was decided")
             }
             None => Some("no higher rate was tried"),
-            Some(step) if context.is_excused(step) => {
+            Some(step) if context.is_kafka_limited(step) => {
                 Some("beyond it, a quota or s3mq's client may be the limit")
             }
             Some(step) => context.is_held_back(step).then_some("beyond it, this machine may be the limit"),
@@ -75,7 +80,7 @@ impl Answer {
         );
         // The lower rates were only on the way to it.
         let steps = side.steps.iter().copied().filter(|other| other.rate >= step.rate).collect();
-        let mut answer = Self::about(&Side { name: None, steps, context }, step, missed, &verdict);
+        let mut answer = Self::for_rate(&Side { name: None, steps, context }, step, missed, &verdict);
         let seconds = step.producer.sending_seconds;
         answer.add([if found.is_confirmed { Kind::Confirmed(seconds) } else { Kind::Unconfirmed }]);
         answer.add(open.map(Kind::AtLeast));

@@ -18,16 +18,16 @@ impl Answer {
         let decision = Some(store.decision(store.deciding()?)).filter(|_| !context.objective.is_empty());
         let mut answer = Self {
             decision,
-            headline: headline(decision, &format!("{}; {}", store.verdict()?, beside(store, kafka))),
+            headline: headline(decision, &format!("{}; {}", store.verdict()?, kafka_verdict(store, kafka))),
             figures: KeyFigure::by_side(&[(store, step), (kafka, other)], true),
             measured: measured(&[(step, context), (other, kafka.context)]),
-            ..Self::about(store, step, failed, "")
+            ..Self::for_rate(store, step, failed, "")
         };
         // Kafka's estimate goes by its own bytes.
         answer.findings.retain(|finding| !matches!(finding.kind, Kind::Costs(_) | Kind::Assumptions(_)));
         answer.findings.extend(kafka.findings(other, failed_by_kafka));
         let costs = Costs::new(step, context, ("Kafka", other, kafka.context));
-        if costs.as_ref().is_some_and(Costs::is_surely_dearer) {
+        if costs.as_ref().is_some_and(Costs::surely_costs_more) {
             answer.headline += " Kafka costs less.";
         }
         answer.add(costs.map(Kind::Costs));
@@ -50,7 +50,7 @@ impl Answer {
 }
 
 /// How far Kafka passes, as a clause that follows the store's verdict.
-fn beside(store: &Side, kafka: &Side) -> String {
+fn kafka_verdict(store: &Side, kafka: &Side) -> String {
     let [met, failed] = kafka.met();
     let is_open = failed.is_some_and(|step| kafka.context.is_held_back(step));
     let is_judged = met.or(failed).is_some_and(|step| !kafka.context.limits(step).is_empty());
@@ -130,7 +130,7 @@ mod tests {
     #[test]
     fn a_store_that_is_enough_and_dearer_is_called_both() {
         let kafka = StepReport { transport: TransportKind::Kafka, ..costing(0.0) };
-        for (limit, usd, broker_usd, is_dearer, end, words) in [
+        for (limit, usd, broker_usd, costs_more, end, words) in [
             (
                 "p99<1s",
                 1_022.0,
@@ -158,7 +158,7 @@ mod tests {
             };
             let answer = compared(&[costing(usd)], std::slice::from_ref(&kafka), context);
             assert!(answer.headline.contains("MinIO ") && answer.headline.ends_with(end), "{answer}");
-            assert_eq!(answer.is_dearer(), is_dearer, "{answer}");
+            assert_eq!(answer.costs_more(), costs_more, "{answer}");
             for words in [words, "MinIO: stored: ", "Measured on MinIO and on Kafka, in runs of 30 s."] {
                 assert!(answer.to_string().contains(words), "{words}: {answer}");
             }
@@ -220,7 +220,7 @@ mod tests {
             };
             let context =
                 &RunContext { objective: vec![objective.parse().unwrap()], ..RunContext::default() };
-            assert_eq!(context.is_excused(&step), excuses, "{objective}");
+            assert_eq!(context.is_kafka_limited(&step), excuses, "{objective}");
             let answer = Answer::from_steps(&[&step], context);
             assert_eq!(answer.mark(), if excuses { '?' } else { '✗' }, "{answer}");
             assert!(answer.to_string().contains(&step.kafka_limits.in_words().unwrap()), "{answer}");

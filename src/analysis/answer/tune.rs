@@ -3,7 +3,7 @@
 use super::finding::{Finding, Kind};
 use super::side::doubt;
 use super::{Answer, Side, headline};
-use crate::analysis::doubt::differ_by_noise;
+use crate::analysis::doubt::intervals_overlap;
 use crate::analysis::{Change, Decision, Saving, Sweep, Traffic};
 use crate::model::config::CommitInterval;
 use crate::model::result::{Outcome, StepReport};
@@ -32,7 +32,7 @@ fn dominating<'a>(sweeps: &'a [Sweep], sweep: &Sweep) -> Option<&'a Sweep> {
     let mine = p99_us(sweep).filter(|_| sweep.first().has_steady_state())?;
     candidates(sweeps).find(|other| {
         p99_us(other).is_some_and(|us| us < mine)
-            && !differ_by_noise(other.first(), sweep.first(), 99.0)
+            && !intervals_overlap(other.first(), sweep.first(), 99.0)
             && expense(other.first()) < expense(sweep.first())
     })
 }
@@ -64,7 +64,7 @@ impl Answer {
             CommitInterval::Auto => "use --commit-interval auto".to_owned(),
         };
         let verdict = format!("{choice}, the cheapest interval at which {}", side.claim(step));
-        let mut answer = Self::about(&side, step, None, &verdict);
+        let mut answer = Self::for_rate(&side, step, None, &verdict);
         // The runs know better what another interval and group commit do.
         answer.findings.retain(|finding| !matches!(finding.kind, Kind::Saving(_) | Kind::Blame(_)));
         let is_tried =
@@ -78,7 +78,7 @@ impl Answer {
         }
         let percentile = context.percentiles(step).pop().unwrap_or(99.0);
         for other in sweeps.iter().filter(|other| other.name != best.name) {
-            if differ_by_noise(step, other.first(), percentile) {
+            if intervals_overlap(step, other.first(), percentile) {
                 answer.add([Kind::Noise(percentile, name(best), name(other))]);
             }
             if expense(other.first()) < expense(step)
@@ -99,7 +99,7 @@ impl Answer {
         let shown = sustained.min_by_key(|sweep| p99_us(sweep).unwrap_or(u64::MAX)).or(sweeps.last())?;
         let (step, side, interval) = (shown.first(), shown.side(None), shown.context.commits_name());
         let verdict = format!("no commit interval will do: with {interval}, {}", side.claim(step));
-        let mut answer = Self::about(&side, step, Some(step), &verdict);
+        let mut answer = Self::for_rate(&side, step, Some(step), &verdict);
         answer.add([Kind::Figures { rate: step.rate.grouped(), interval }]);
         Some(answer)
     }

@@ -56,7 +56,7 @@ fn idle_timeout(config: &Config) -> Duration {
     ready_timeout(&config.info) + config.info.deadlines.requests.retry_timeout_seconds.as_duration()
 }
 
-fn was_idle(limit: Duration) -> String {
+fn idle_message(limit: Duration) -> String {
     format!("has said nothing for {} s; is it stopped (SIGSTOP) or frozen?", limit.as_secs())
 }
 
@@ -182,17 +182,17 @@ impl Step<'_> {
                 biased;
                 () = self.stop.cancelled() => {
                     state.longest_pause = ticks.longest_pause;
-                    return self.cut_short(state, anchor).await.ok_or(BenchError::Interrupted);
+                    return self.finish_interrupted(state, anchor).await.ok_or(BenchError::Interrupted);
                 }
                 event = state.roles.next() => event,
                 late = ticks.next() => {
                     for process in state.roles.running() {
                         if let Some(drain) = &mut process.drain {
-                            drain.put_off(late);
+                            drain.extend(late);
                         }
                         if process.idle.tick() {
                             let problem = match process.is_ready {
-                                true => was_idle(limit),
+                                true => idle_message(limit),
                                 false => format!("was not ready within {} s", ready_timeout(&self.config.info).as_secs()),
                             };
                             return Err(self.failed(&process.name, problem));
@@ -202,7 +202,7 @@ impl Step<'_> {
                     continue;
                 }
                 () = sleep_until(drain_ends.unwrap_or_else(Instant::now)), if drain_ends.is_some() => {
-                    self.end_those_behind(&mut state.roles)?;
+                    self.end_lagging_consumers(&mut state.roles)?;
                     continue;
                 }
             };
@@ -213,7 +213,7 @@ impl Step<'_> {
                     process.is_ready = true;
                     process.idle = IdleTimeout::new(limit);
                     if state.roles.0.iter().all(|process| process.is_ready) {
-                        self.go_on(state, anchor, producers).await?;
+                        self.on_all_ready(state, anchor, producers).await?;
                     }
                     Ok(())
                 }
@@ -234,7 +234,7 @@ impl Step<'_> {
 
     /// Called when all processes that were started are ready. The first time, these are the consumers, and the producers
     /// are started. The second time, all producers are sent the same start time of the schedule.
-    async fn go_on(
+    async fn on_all_ready(
         &self,
         state: &mut StepState,
         anchor: &Anchor,
@@ -289,7 +289,7 @@ impl Step<'_> {
 
     /// Ends an interrupted rate within seconds, as if it had been that short, so that the messages under way count too.
     /// `None` if nothing was measured yet, or a process gives no account.
-    async fn cut_short(&self, state: &mut StepState, anchor: &Anchor) -> Option<()> {
+    async fn finish_interrupted(&self, state: &mut StepState, anchor: &Anchor) -> Option<()> {
         let (run, lead) = (&self.config.info.run, self.launcher.start_lead());
         let seconds = state.seconds(anchor).filter(|&seconds| seconds > run.warmup_seconds.unwrap_or(0.0))?;
         state.is_interrupted = true;
@@ -320,7 +320,7 @@ impl Step<'_> {
     }
 
     /// Asks the consumers to end whose drain timeout has passed. Fails if one of them has not ended some time after that.
-    fn end_those_behind(&self, roles: &mut Roles) -> Result<(), BenchError> {
+    fn end_lagging_consumers(&self, roles: &mut Roles) -> Result<(), BenchError> {
         let now = Instant::now();
         for consumer in roles.running().filter(|consumer| consumer.drain_ends().is_some_and(|end| end <= now))
         {

@@ -1,6 +1,6 @@
 //! Ages the tables of a rate before it is measured.
 
-use super::{Step, idle_timeout, was_idle};
+use super::{Step, idle_message, idle_timeout};
 use crate::bench::BenchError;
 use crate::bench::deadlines::{IdleTimeout, Ticks};
 use crate::bench::problem::{ended_early, failure};
@@ -35,7 +35,7 @@ impl Step<'_> {
                 biased;
                 () = self.stop.cancelled() => return Err(BenchError::Interrupted),
                 event = child.next() => event.map_err(|error| self.failed("preload", format!("failed: {error}")))?,
-                _ = ticks.next() => if idle.tick() { break was_idle(limit).into() } else { continue },
+                _ = ticks.next() => if idle.tick() { break idle_message(limit).into() } else { continue },
             };
             idle.reset();
             match event {

@@ -47,7 +47,7 @@ impl DurationArg {
                     "--consumer-pause comes in the middle of a rate, which --duration auto doesn't know; give a time",
                 ));
             }
-            args.run.last_at_most(limit);
+            args.run.limit_duration(limit);
         }
         let mut setup = args.read()?;
         setup.info.until_decided = self.is_auto;

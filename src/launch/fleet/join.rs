@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::run::{FLEET, MANIFEST, Run};
-use super::{HEARTBEAT, HeartbeatMonitor, POLL, pause, silent};
+use super::{HEARTBEAT, HeartbeatMonitor, POLL, no_heartbeat, pause};
 use crate::exit::Failure;
 use crate::model::fleet::{Host, Side};
 use crate::output::console::warn;
@@ -152,7 +152,7 @@ impl Registration {
                 Phase::Ended => {
                     break format!("{run} is over; see the output of {leader}, or choose another --run");
                 }
-                Phase::Gathering if pulse.has_stopped(beat) => break silent(&leader),
+                Phase::Gathering if pulse.has_stopped(beat) => break no_heartbeat(&leader),
                 Phase::Gathering if self.is_stored(run).await? == Some(false) => {
                     break format!(
                         "another worker has joined as {}; give each its own --name",
@@ -368,7 +368,7 @@ async fn beat(run: Run, mut changes: watch::Receiver<Manifest>) {
             run.write(MANIFEST, &manifest).await
         };
         // The leader's other requests report a failure that lasts.
-        let _ = super::link::promptly(&run, write).await;
+        let _ = super::link::retry_if_hung(&run, write).await;
         if manifest.phase == Phase::Ended {
             return;
         }

@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::run::Run;
-use super::{HEARTBEAT, HeartbeatMonitor, POLL, locked, pause, silent};
+use super::{HEARTBEAT, HeartbeatMonitor, POLL, locked, no_heartbeat, pause};
 use crate::exit::Failure;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -108,7 +108,7 @@ async fn write(run: &Run, name: &str, outbox: &Outbox) -> Result<Infallible, Fai
             letter.beat += 1;
             letter.clone()
         };
-        promptly(run, || run.write(name, &letter)).await?;
+        retry_if_hung(run, || run.write(name, &letter)).await?;
         outbox.written.send_replace(letter.beat);
     }
 }
@@ -122,11 +122,11 @@ async fn read<T: DeserializeOwned>(
 ) -> Result<Infallible, Failure> {
     let mut pulse = HeartbeatMonitor::default();
     loop {
-        let theirs: Envelope = promptly(run, || run.poll(name)).await?.unwrap_or_default();
+        let theirs: Envelope = retry_if_hung(run, || run.poll(name)).await?.unwrap_or_default();
         if pulse.has_stopped(theirs.beat) {
-            return Err(Failure::runtime(silent(peer)));
+            return Err(Failure::runtime(no_heartbeat(peer)));
         }
-        let new = locked(&outbox.letter).take_in(theirs);
+        let new = locked(&outbox.letter).merge_reply(theirs);
         for message in new.ok_or_else(|| run.damaged(name, "messages are missing"))? {
             let message = serde_json::from_str(message.get()).map_err(|error| run.damaged(name, error))?;
             let _ = deliver.send(Ok(message));
@@ -137,7 +137,7 @@ async fn read<T: DeserializeOwned>(
 
 impl Envelope {
     /// Drops the messages that `theirs` acknowledges, and returns its new ones; `None` if there is a gap.
-    fn take_in(&mut self, theirs: Self) -> Option<Vec<Box<RawValue>>> {
+    fn merge_reply(&mut self, theirs: Self) -> Option<Vec<Box<RawValue>>> {
         while self.first < theirs.received && self.messages.pop_front().is_some() {
             self.first += 1;
         }
@@ -149,7 +149,7 @@ impl Envelope {
 }
 
 /// Repeats a request that hangs, before the other host takes that for silence. Gives up after the stall timeout.
-pub(super) async fn promptly<T, F: Future<Output = Result<T, Failure>>>(
+pub(super) async fn retry_if_hung<T, F: Future<Output = Result<T, Failure>>>(
     run: &Run,
     request: impl Fn() -> F,
 ) -> Result<T, Failure> {

@@ -57,7 +57,7 @@ impl HeartbeatMonitor {
     }
 }
 
-fn silent(who: &str) -> String {
+fn no_heartbeat(who: &str) -> String {
     format!(
         "{who} has been silent for {} s; is it killed, frozen or cut off from the store?",
         SILENCE.as_secs()

@@ -125,7 +125,7 @@ pub(crate) const MAX_UNTIL_DECIDED: Seconds = Seconds::whole(600);
 
 impl RunArgs {
     /// Has rates stream for `max` unless they are ended earlier. The default warm-up is then that of a short run.
-    pub(crate) fn last_at_most(&mut self, max: Seconds) {
+    pub(crate) fn limit_duration(&mut self, max: Seconds) {
         self.seconds_to_stream = max;
         self.warmup_seconds.get_or_insert((max.as_f64() / 10.0).min(3.0));
     }
@@ -203,8 +203,8 @@ impl RunArgs {
         if self.subscription.subscription.is_some() && self.consumer_pause.is_some() {
             return Err("--consumer-pause is for consumers without --subscription".to_owned());
         }
-        let has_company = self.processes.producers > self.processes.tables;
-        if has_tables && has_company && self.commit.is_auto() {
+        let shares_a_table = self.processes.producers > self.processes.tables;
+        if has_tables && shares_a_table && self.commit.is_auto() {
             return Err(
                 "--commit-interval auto is for one producer on a table: of several, those that are quickest \
                         would leave the others no turn; give an interval"

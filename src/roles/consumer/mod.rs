@@ -23,7 +23,7 @@ use crate::model::config::ConsumerArgs;
 use crate::model::events::{Consumed, ConsumerSummary, Ended, Event, progress_ticks};
 use crate::model::lease::LeaseLoss;
 use crate::model::units::Seconds;
-use crate::system::machine::stood_still_within;
+use crate::system::machine::paused_within;
 use crate::transport::{Delivery, Health, Received, Receiver, Seen, Topic, Until};
 use s3mq_clock::Anchor;
 
@@ -132,7 +132,7 @@ pub(crate) async fn consume<Batch: Delivery, Error: From<io::Error> + Send>(
                     }
                 },
                 Ok(Received::Lost(lost)) => {
-                    tally.lose(lost);
+                    tally.record_lost(lost);
                     is_alive = true;
                 }
                 Ok(Received::Resumed(at_us)) => {
@@ -181,7 +181,7 @@ pub(crate) async fn consume<Batch: Delivery, Error: From<io::Error> + Send>(
         Err(error) => receiver.fail(error).await,
     };
     if let Some(lease) = receiver.lost_lease() {
-        let loss = LeaseLoss::new(settings.anchor.now_us(), lease, stood_still_within);
+        let loss = LeaseLoss::new(settings.anchor.now_us(), lease, paused_within);
         tracing::warn!("this consumer {loss}");
         let consumed = Box::new(close(receiver, tally, Ended::Interrupted, sink).await?);
         sink.report(Event::LostLease { loss, consumed });
@@ -197,7 +197,7 @@ async fn close<Batch: Delivery, Error: From<io::Error> + Send>(
     sink: &mut impl Sink<Batch = Batch>,
 ) -> Result<Consumed, Error> {
     if !ended.has_all() {
-        receiver.deleted_unread().await.into_iter().for_each(|lost| tally.lose(lost));
+        receiver.deleted_unread().await.into_iter().for_each(|lost| tally.record_lost(lost));
     }
     Event::limited(receiver.health().limits()).into_iter().for_each(|event| sink.report(event));
     let mut closed = receiver.close(ended).await?;

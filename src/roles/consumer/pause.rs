@@ -51,7 +51,7 @@ impl CatchUp {
     }
 
     /// Records that the pause ended at `now_us`.
-    pub(super) fn go_on(&mut self, now_us: i64) {
+    pub(super) fn resume(&mut self, now_us: i64) {
         self.ended_us = Some(now_us);
     }
 
@@ -105,7 +105,7 @@ mod tests {
     fn pause(batches: i64) -> PauseSummary {
         let mut catch_up = CatchUp::begin(100_000_000, 1_000_000);
         assert_eq!(catch_up.summary(), None, "it has not gone on");
-        catch_up.go_on(110_000_000);
+        catch_up.resume(110_000_000);
         for batch in 0..batches {
             assert!(catch_up.is_behind(), "batch {batch}");
             for message in 0..10 {

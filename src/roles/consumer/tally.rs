@@ -205,7 +205,7 @@ impl<'a> Tally<'a> {
     /// Records that the pause ended at `now_us`.
     pub(super) fn end_pause(&mut self, now_us: i64) {
         if let Some(catch_up) = &mut self.catch_up {
-            catch_up.go_on(now_us);
+            catch_up.resume(now_us);
         }
     }
 
@@ -234,7 +234,7 @@ impl<'a> Tally<'a> {
     }
 
     /// Records a committed data file that can't be delivered.
-    pub(super) fn lose(&mut self, lost: Lost) {
+    pub(super) fn record_lost(&mut self, lost: Lost) {
         self.last_position = Some(lost.position);
         self.lost_files += 1;
         self.lost_rows = self.lost_rows.saturating_add(lost.messages);

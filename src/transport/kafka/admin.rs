@@ -231,7 +231,7 @@ impl Admin {
     }
 
     pub(super) async fn delete_topic(&self, name: &str) -> Result<(), Code> {
-        match only(self.0.delete_topics(&[name], &options()).await) {
+        match single_result(self.0.delete_topics(&[name], &options()).await) {
             Err(Code::UnknownTopicOrPartition) => Ok(()),
             // The version of the request that librdkafka sends has no code for it.
             Err(Code::InvalidRequest) => Err(Code::TopicDeletionDisabled),
@@ -243,7 +243,7 @@ impl Admin {
     pub(super) async fn delete_group(&self, name: &str) -> Result<(), Failure> {
         let deadline = Instant::now() + ATTEMPT;
         loop {
-            match only(self.0.delete_groups(&[name], &options()).await) {
+            match single_result(self.0.delete_groups(&[name], &options()).await) {
                 Ok(()) | Err(Code::GroupIdNotFound) => return Ok(()),
                 Err(code) if is_refusal(code) || Instant::now() >= deadline => {
                     return Err(Failure::runtime(format!("cannot delete the group `{name}`: {code}")));
@@ -270,7 +270,7 @@ fn options() -> AdminOptions {
 }
 
 /// The outcome of a request about one topic or group.
-fn only(results: KafkaResult<Vec<TopicResult>>) -> Result<(), Code> {
+fn single_result(results: KafkaResult<Vec<TopicResult>>) -> Result<(), Code> {
     let results = results.map_err(|error| code_of(&error))?;
     results.into_iter().try_for_each(|result| result.map(drop).map_err(|(_, code)| code))
 }

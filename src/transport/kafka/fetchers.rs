@@ -90,7 +90,7 @@ impl<C: ConsumerContext + 'static> Fetchers<C> {
         for record in first.into_iter().chain(waiting).take(MAX_RECORDS) {
             let record = record?;
             let tag = RecordHeader::parse(&record).filter(|tag| tag.run == run);
-            match fetched.back_mut().filter(|last| last.go_on_with(record.partition(), tag)) {
+            match fetched.back_mut().filter(|last| last.is_continued_by(record.partition(), tag)) {
                 Some(last) => last.push(&record, tag),
                 None => fetched.push_back(Records::new(&record, tag)),
             }

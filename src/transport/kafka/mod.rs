@@ -133,7 +133,8 @@ impl Topic for KafkaTopic {
         let compression =
             self.settings.compression(&configuration).filter(|_| args.payload_file.payload_file.is_none());
         compression.and_then(|by| args.message.compression_warning(&by, None)).inspect(|text| warn(text));
-        let topic = Self { settings: self.settings.fitted_to(&configuration), address: self.address.clone() };
+        let topic =
+            Self { settings: self.settings.for_topic_config(&configuration), address: self.address.clone() };
         TopicSender::open(&topic, args.producer_id).await
     }
 

@@ -17,7 +17,7 @@ pub(super) struct Address {
 
 impl Address {
     /// A new run, in an `existing` topic or in one of its own.
-    pub(super) fn draw(existing: Option<&str>) -> Self {
+    pub(super) fn random(existing: Option<&str>) -> Self {
         let run = rand::random_range(1..=u32::MAX);
         Self { topic: existing.map_or_else(|| format!("{PREFIX}{run:08x}"), str::to_owned), run }
     }

@@ -24,7 +24,7 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    pub(super) fn wrong(&self, problem: impl Display) -> Failure {
+    pub(super) fn invalid(&self, problem: impl Display) -> Failure {
         Failure::usage(format!("{}: {problem}", self.origin))
     }
 
@@ -32,23 +32,24 @@ impl Entry {
     pub(super) fn check(&self) -> Result<(), Failure> {
         let Self { key, value, .. } = self;
         if key.starts_with("ssl.truststore.") {
-            return Err(self.wrong(format!(
+            return Err(self.invalid(format!(
                 "{key}: s3mq reads no Java truststore; delete the line if the brokers have public certificates, as on \
                  MSK, or give their CA's PEM file as ssl.ca.location"
             )));
         }
         if value.starts_with("{{ ") && value.ends_with(" }}") {
-            return Err(self.wrong(format!("{key} is still the template's placeholder; fill it in")));
+            return Err(self.invalid(format!("{key} is still the template's placeholder; fill it in")));
         }
         match ClientConfig::new().set(key, value).create_native_config() {
             Ok(_) => Ok(()),
             Err(KafkaError::ClientConfig(RDKafkaConfRes::RD_KAFKA_CONF_UNKNOWN, why, ..)) => {
-                Err(self.wrong(format!("{key}: {why}; give librdkafka's name, as for kcat, or leave it out")))
+                Err(self
+                    .invalid(format!("{key}: {why}; give librdkafka's name, as for kcat, or leave it out")))
             }
             Err(KafkaError::ClientConfig(_, why, ..)) if !(is_secret(key) && why.contains(value)) => {
-                Err(self.wrong(format!("{key}: {why}")))
+                Err(self.invalid(format!("{key}: {why}")))
             }
-            Err(_) => Err(self.wrong(format!("librdkafka doesn't take this {key}"))),
+            Err(_) => Err(self.invalid(format!("librdkafka doesn't take this {key}"))),
         }
     }
 }

@@ -110,7 +110,7 @@ impl Records {
         self.numbers.len() as u64
     }
 
-    pub(super) fn go_on_with(&self, partition: i32, tag: Option<RecordHeader>) -> bool {
+    pub(super) fn is_continued_by(&self, partition: i32, tag: Option<RecordHeader>) -> bool {
         let follows = |first: RecordHeader, next: RecordHeader| {
             (first.kind, next.kind) == (Kind::Message, Kind::Message)
                 && (first.writer, first.due_us.is_some()) == (next.writer, next.due_us.is_some())

@@ -71,7 +71,7 @@ impl Settings {
         }
         for entry in properties::from_flags(&args.kafka_config)? {
             if is_reserved(&entry.key) {
-                return Err(entry.wrong(format!("s3mq decides {} itself; leave it out", entry.key)));
+                return Err(entry.invalid(format!("s3mq decides {} itself; leave it out", entry.key)));
             }
             given.push(entry);
         }
@@ -118,7 +118,7 @@ impl Settings {
 
     /// With a batch size, unless one was given: librdkafka's if the `configuration` of the topic or its broker is known to
     /// allow it, or else the Java client's. librdkafka needs larger batches, since a request has only one.
-    pub(super) fn fitted_to(&self, configuration: &Properties) -> Self {
+    pub(super) fn for_topic_config(&self, configuration: &Properties) -> Self {
         let limit = ["max.message.bytes", "message.max.bytes"].iter().find_map(|key| configuration.get(*key));
         let limit = limit.and_then(|bytes| bytes.parse().ok());
         let [of_librdkafka, of_java] = BATCH_SIZES;
@@ -218,7 +218,7 @@ mod tests {
             ("", ("", ""), "16384"),
             ("batch.size=70000", ("max.message.bytes", "65536"), "70000"),
         ] {
-            assert_eq!(settings(flags).fitted_to(&with(key, limit)).recorded()["batch.size"], bytes);
+            assert_eq!(settings(flags).for_topic_config(&with(key, limit)).recorded()["batch.size"], bytes);
         }
     }
 

@@ -61,7 +61,7 @@ impl Topics {
         };
         let configuration = admin.configuration(resource).await;
         let (settings, compression) =
-            (settings.fitted_to(&configuration), settings.compression(&configuration));
+            (settings.for_topic_config(&configuration), settings.compression(&configuration));
         let (durability, is_durable) = durability(&settings, replicas, &configuration);
         let info = KafkaInfo {
             librdkafka_version: rdkafka::util::get_rdkafka_version().1,
@@ -74,7 +74,7 @@ impl Topics {
         };
         let existing = args.kafka_topic.clone();
         if existing.is_none() {
-            let topic = Address::draw(None).topic;
+            let topic = Address::random(None).topic;
             admin
                 .create_topic(&topic, &info, true)
                 .await
@@ -94,7 +94,7 @@ impl Topics {
         if self.existing.is_some() {
             return Ok(());
         }
-        let why = match self.admin.delete_topic(&Address::draw(None).topic).await {
+        let why = match self.admin.delete_topic(&Address::random(None).topic).await {
             Err(Code::TopicDeletionDisabled) => "the cluster has delete.topic.enable=false".to_owned(),
             Err(code @ (Code::TopicAuthorizationFailed | Code::PolicyViolation)) => code.to_string(),
             _ => return Ok(()),
@@ -109,7 +109,7 @@ impl Topics {
         consumers: &[ConsumerArgs],
         bytes: Option<usize>,
     ) -> Result<(), Failure> {
-        let topic = KafkaTopic { settings: self.settings.clone(), address: self.provide().await? };
+        let topic = KafkaTopic { settings: self.settings.clone(), address: self.ensure_topic().await? };
         let anchor = Anchor::now();
         // All are awaited, so that none joins a group after it was deleted.
         let opened = join_all(consumers.iter().map(|args| TopicReceiver::open(&topic, args, &anchor))).await;
@@ -133,8 +133,8 @@ impl Topics {
     }
 
     /// Returns a topic whose partitions all have a leader.
-    async fn provide(&self) -> Result<Address, Failure> {
-        let address = Address::draw(self.existing.as_deref());
+    async fn ensure_topic(&self) -> Result<Address, Failure> {
+        let address = Address::random(self.existing.as_deref());
         lock(&self.unused).push(address.clone());
         if self.existing.is_none()
             && let Err(refusal) = self.admin.create_topic(&address.topic, &self.info, false).await
@@ -212,7 +212,7 @@ impl Transport for Topics {
     async fn prepare(&self, run: &RunArgs, rate: Rate) -> Result<Vec<String>, Failure> {
         let mut names = Vec::new();
         for _ in 0..run.processes.tables {
-            names.push(self.provide().await?.to_string());
+            names.push(self.ensure_topic().await?.to_string());
         }
         lock(&self.rate_table).insert(rate, std::mem::take(&mut *lock(&self.unused)));
         Ok(names)
@@ -224,15 +224,15 @@ impl Transport for Topics {
     }
 
     async fn abandon(&self, run: &RunArgs, rate: Rate) {
-        briefly(self.clean_up(run, rate)).await;
+        with_short_timeout(self.clean_up(run, rate)).await;
     }
 
     async fn release(self: Box<Self>) {
-        briefly(self.delete_unused()).await;
+        with_short_timeout(self.delete_unused()).await;
     }
 }
 
-async fn briefly(deletion: impl Future<Output = Result<(), Failure>>) {
+async fn with_short_timeout(deletion: impl Future<Output = Result<(), Failure>>) {
     match tokio::time::timeout(ABANDON_TIMEOUT, deletion).await {
         Ok(Ok(())) => {}
         Ok(Err(failure)) => warn(&format!("{}; {CLEAN}", failure.message)),

@@ -114,7 +114,7 @@ pub(in super::super) fn length(answer: &HttpResponse) -> Option<u64> {
 }
 
 /// Replaces an answer's body and keeps its `Content-Length`, so that the client expects the same length.
-pub(super) fn exchange(answer: HttpResponse, other: impl FnOnce(Body) -> Body) -> HttpResponse {
+pub(super) fn replace_body(answer: HttpResponse, other: impl FnOnce(Body) -> Body) -> HttpResponse {
     let length = length(&answer);
     let mut answer = answer.map(other);
     if let Some(length) = length {

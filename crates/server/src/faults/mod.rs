@@ -26,7 +26,7 @@ use tokio::sync::Notify;
 
 use super::refusal::Refusal;
 pub(super) use bodies::length;
-use bodies::{Bandwidth, corrupted, cut, exchange, paced};
+use bodies::{Bandwidth, corrupted, cut, paced, replace_body};
 use listings::Writes;
 use plan::{Hit, RequestSummary};
 use rules::Action;
@@ -65,7 +65,7 @@ impl Link {
 
 impl Plan {
     /// Runs `work` for a request and applies the rules that fire on it.
-    pub(super) async fn around<F>(
+    pub(super) async fn intercept<F>(
         &self,
         mut request: Request<Body>,
         link: Arc<Link>,
@@ -95,16 +95,16 @@ impl Plan {
         };
         let answer = match decision.hit {
             None => work(request).await,
-            Some(hit) => self.strike(hit, &summary, request, link, work).await,
+            Some(hit) => self.inject(hit, &summary, request, link, work).await,
         };
         if !writes {
             pause(decision.delay).await;
         }
-        let slowed = |answer, line| exchange(answer, |body| paced(body, line));
+        let slowed = |answer, line| replace_body(answer, |body| paced(body, line));
         Ok(decision.bandwidths.into_iter().fold(answer?, slowed))
     }
 
-    async fn strike<F>(
+    async fn inject<F>(
         &self,
         hit: Hit<'_>,
         summary: &RequestSummary,
@@ -156,7 +156,7 @@ impl Plan {
                 let (answer, has_omitted) = omission.apply(answer, hit.nth, self.writes.as_ref()).await?;
                 match has_omitted {
                     true => self.log(hit, summary),
-                    false => self.withdraw(hit, summary),
+                    false => self.undo_hit(hit, summary),
                 }
                 Ok(answer)
             }
@@ -168,15 +168,15 @@ impl Plan {
                 let is_longer = |bytes| length(&answer).is_none_or(|length| length > bytes);
                 let is_short = matches!(action, Action::Truncate { bytes } | Action::Corrupt { offset: bytes } if !is_longer(bytes.0));
                 if is_short || !answer.status().is_success() {
-                    self.withdraw(hit, summary);
+                    self.undo_hit(hit, summary);
                     return Ok(answer);
                 }
                 self.log(hit, summary);
                 Ok(match action {
-                    Action::Truncate { bytes } => exchange(answer, |body| cut(body, bytes.0, link)),
-                    Action::Corrupt { offset } => exchange(answer, |body| corrupted(body, offset.0)),
+                    Action::Truncate { bytes } => replace_body(answer, |body| cut(body, bytes.0, link)),
+                    Action::Corrupt { offset } => replace_body(answer, |body| corrupted(body, offset.0)),
                     Action::SlowBody { bytes_per_second } => {
-                        exchange(answer, |body| paced(body, Arc::new(Bandwidth::new(bytes_per_second.0))))
+                        replace_body(answer, |body| paced(body, Arc::new(Bandwidth::new(bytes_per_second.0))))
                     }
                     _ => {
                         let code = "NoSuchKey".to_owned();

@@ -139,7 +139,7 @@ impl Plan {
     }
 
     /// Takes back the count of a rule that had no effect on a request: there was nothing to hide, omit, slow down or cut.
-    pub(super) fn withdraw(&self, hit: Hit<'_>, summary: &RequestSummary) {
+    pub(super) fn undo_hit(&self, hit: Hit<'_>, summary: &RequestSummary) {
         let state = &mut self.states.lock()[hit.index];
         state.fired -= 1;
         if let Some(reads) = state.hidden.get_mut(&summary.key) {

@@ -257,7 +257,7 @@ fn a_key_is_hidden_as_often_as_asked_and_only_where_it_was_there() {
     for _ in 0..5 {
         // It isn't there yet.
         let absent = summary("a");
-        plan.withdraw(plan.decide(&absent).hit.unwrap(), &absent);
+        plan.undo_hit(plan.decide(&absent).hit.unwrap(), &absent);
     }
     assert_eq!(counts(&plan), [(5, 0)]);
     assert_eq!(

@@ -217,7 +217,7 @@ impl LatencyModel {
     }
 
     /// Runs `work` for a request as the modelled store would.
-    pub(super) async fn around<F>(
+    pub(super) async fn intercept<F>(
         &self,
         request: Request<Body>,
         work: impl FnOnce(Request<Body>) -> F,
