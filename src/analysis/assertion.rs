@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn figures_are_held_against_their_limits() {
+    fn checks_figures_against_limits() {
         let step = step(250_000, 5_000);
         for met in [
             "p99<1s",
@@ -347,20 +347,20 @@ mod tests {
     }
 
     #[test]
-    fn what_the_answer_calls_undecided_is_not_called_missed() {
+    fn undecided_is_not_reported_as_missed() {
         let step = crate::analysis::fixtures::with_p99(200, 250, Some(300));
         assert!(failures("p99<220ms", &step)[0].contains("is undecided: it is 250 ms"));
         assert!(failures("p99<190ms", &step)[0].contains("is missed: it is 250 ms"));
     }
 
     #[test]
-    fn a_miss_has_no_more_digits_than_it_takes() {
+    fn a_miss_shows_only_the_digits_needed() {
         assert!(failures("mean<1s", &step(1_467_391, 10))[0].ends_with("mean < 1 s is missed: it is 1.47 s"));
         assert!(failures("mean<250ms", &step(250_300, 10))[0].contains("it is 250."));
     }
 
     #[test]
-    fn a_limit_within_the_uncertainty_of_the_clocks_is_open() {
+    fn a_limit_within_the_clock_uncertainty_is_undecided() {
         let fleet = crate::model::fleet::FleetReport {
             hosts: Vec::new(),
             requests: Default::default(),
@@ -375,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_measured_is_never_a_pass() {
+    fn an_unmeasured_figure_fails() {
         let nothing = step(1_000, 0);
         assert!(failures("p99<1s", &nothing)[0].contains("nothing was measured"));
         let few = step(1_000, 999);
@@ -390,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_down_is_read_again() {
+    fn assertions_round_trip_through_text() {
         for text in
             ["p99<1s", "mean <= 12.5ms", "cost<50", "achieved>=20k", "lost=0", "sustained", "10k:max<20s"]
         {
@@ -408,7 +408,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_not_be_meant_is_refused() {
+    fn invalid_assertions_are_refused() {
         for (text, why) in [
             ("p99", "such as"),
             ("p99<", "number"),

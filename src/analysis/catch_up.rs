@@ -54,7 +54,7 @@ mod tests {
     use crate::analysis::fixtures::paused;
 
     #[test]
-    fn the_speed_is_held_against_the_producers_of_the_same_table() {
+    fn speed_is_relative_to_the_producers_of_the_same_table() {
         for (messages, seconds, usual_latency_ms, text) in [
             (20_000, 8.0, 200, "2.5×"),
             (7_990, 8.0, 200, "0.9×"),

@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_of_ten_commits_costs_what_it_should() {
+    fn prices_ten_commits_a_second() {
         // 20 PUTs, 25 GETs a second: 100 + 10 millionths of a dollar.
         let producer = ProducerSummary {
             running_requests: requests(&[(Purpose::DataPut, 10), (Purpose::CommitPut, 10)]),
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn own_machines_cost_the_same_whatever_is_asked_of_them() {
+    fn own_machines_have_a_fixed_cost() {
         let prices = Prices::named("own-machines=4x0.35").unwrap().unwrap();
         let sent = requests(&[(Purpose::DataPut, 1_000_000)]);
         let cost = Cost::of(&prices, &Usage::of(&nothing_measured().producer, &sent), Duration::from_secs(1));

@@ -142,7 +142,7 @@ mod tests {
 
     /// The first row is that of <https://www.automq.com/blog/kafka-cross-az-replication-cost-aws>.
     #[test]
-    fn what_crosses_zones_of_300_mib_a_second_with_two_groups() {
+    fn cross_zone_traffic_matches_the_published_example() {
         for (assumptions, mib) in [
             ("", 1_200.0),
             ("fetch_from_followers = true", 800.0),

@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn express_is_for_those_who_are_on_s3() {
+    fn express_is_suggested_only_on_s3() {
         for (kind, is_named) in [(StoreKind::Aws, true), (StoreKind::Other, false)] {
             let store_traits = StoreTraits { kind, ..Default::default() };
             let info = RunInfo { store_traits, priced_store: Some(StoreKind::Aws), ..info_of("") };

@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn it_comes_within_five_percent_of_the_edge() {
+    fn finds_the_capacity_within_five_percent() {
         for capacity in [1.5, 17.0, 999.0, 1_000.0, 1_001.0, 12_345.0, 250_000.0, 6_100_000.0] {
             let (search, probes) = search(capacity, 1e8, |_| false);
             let found = search.found().unwrap();
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn one_stall_does_not_change_it() {
+    fn one_stall_does_not_change_the_capacity() {
         let (plain, probes) = search(100_000.0, 1e8, |_| false);
         for stalled in 0..probes - 1 {
             let (search, _) = search(100_000.0, 1e8, |number| number == stalled);
@@ -254,13 +254,13 @@ mod tests {
     }
 
     #[test]
-    fn the_highest_rate_that_may_be_tried_is_a_bound() {
+    fn stops_at_the_max_rate() {
         let (search, _) = search(1e9, 30_000.0, |_| false);
         assert_eq!(search.found(), Some(Found { rate: rate(30_000.0), is_confirmed: true, missed: None }));
     }
 
     #[test]
-    fn it_goes_up_to_the_highest_rate_that_there_is() {
+    fn stops_at_the_largest_representable_rate() {
         let (search, _) = search(1e9, 1e8, |_| false);
         assert_eq!(search.found(), Some(Found { rate: Rate::MAX, is_confirmed: true, missed: None }));
     }
@@ -286,7 +286,7 @@ mod tests {
 
     /// What looks well for a short time may still be too much.
     #[test]
-    fn an_edge_that_is_not_confirmed_goes_down_and_is_said_to_be_unsure() {
+    fn a_failed_confirmation_lowers_the_result_and_leaves_it_unconfirmed() {
         let mut search = Search::new(rate(1_000.0), rate(1e8));
         while let Some(probe) = search.next() {
             search.record(probe, !probe.is_long && probe.rate.per_second() <= 10_000.0);

@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn each_question_has_the_settings_that_count_for_it() {
+    fn each_comparison_ignores_its_irrelevant_settings() {
         let of = |flags, server: &str| Settings {
             server: Some(server.to_owned()),
             ..Settings::planned(&info_of(flags))

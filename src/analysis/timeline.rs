@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_of_the_same_time_stands_in_one_row_and_gaps_are_zeros() {
+    fn merges_intervals_by_time_and_fills_gaps_with_zeros() {
         let mut timeline = timeline(&[1]);
         for interval in
             [received(8, 0, None), received(11, 120, Some(300_000)), received(14, 130, Some(90_000))]
@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn percentiles_are_of_the_latencies_of_all_together() {
+    fn percentiles_come_from_merged_histograms() {
         let mut timeline = timeline(&[1, 1]);
         timeline.sent(sent(0, 6));
         for (consumer, us) in [(0, [10, 20, 30]), (1, [500, 600, 700])] {
@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn what_others_did_in_a_pause_stands_beside_what_they_did_otherwise() {
+    fn separates_latencies_during_a_pause_from_the_rest() {
         let mut timeline = timeline(&[1, 1]);
         for index in 0..9 {
             let us = 1_000 * (index + 1);

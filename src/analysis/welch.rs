@@ -110,7 +110,7 @@ mod tests {
 
     /// Against scipy.stats.ttest_ind(log(after), log(before), equal_var=False) and its confidence_interval.
     #[test]
-    fn it_is_what_scipy_computes() {
+    fn matches_scipy() {
         let (before, after) = ([50.0, 52.0, 51.0, 49.0, 53.0], [55.0, 57.0, 61.0, 54.0, 58.0]);
         let ratio = LogRatio::new(&before, &after).unwrap();
         let close = |a: f64, b: f64| assert!((a - b).abs() < 1e-6, "{a} {b}");
@@ -134,13 +134,13 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_ratio_is_not_compared() {
+    fn sets_without_a_ratio_are_not_compared() {
         assert!(LogRatio::new(&[1.0], &[1.0, 2.0]).is_none());
         assert!(LogRatio::new(&[0.0, 1.0], &[1.0, 2.0]).is_none());
     }
 
     #[test]
-    fn of_many_differences_the_least_likely_has_to_be_the_surest() {
+    fn applies_the_holm_correction() {
         let adjusted = holm(&[0.04, 0.01, 0.03, 0.005]);
         let expected = [0.06, 0.03, 0.06, 0.02];
         assert!(adjusted.iter().zip(expected).all(|(a, b)| (a - b).abs() < 1e-12), "{adjusted:?}");

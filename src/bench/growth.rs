@@ -46,7 +46,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_tenth_is_held_against_the_first_after_the_warm_up() {
+    fn compares_the_last_tenth_with_the_first_after_the_warm_up() {
         let held: Vec<_> = (0..40).map(|second| 100 + second).collect();
         assert_eq!(grown(&held, 0.0), Some(139.0 / 103.0 - 1.0));
         assert_eq!(grown(&held, 20.0), Some(139.0 / 121.0 - 1.0));
@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn a_short_run_or_a_silent_system_has_no_growth() {
+    fn growth_is_unknown_for_short_runs_or_without_rss() {
         assert_eq!(grown(&[100; 9], 0.0), None);
         assert_eq!(grown(&[100; 12], 3.0), None);
         assert_eq!(grown(&[0; 40], 0.0), None);

@@ -301,14 +301,14 @@ mod tests {
     }
 
     #[test]
-    fn a_rate_that_is_carried_is_sustained() {
+    fn a_healthy_rate_is_sustained() {
         let verdict = Run::well().verdict();
         assert_eq!((verdict.outcome, verdict.reasons.as_slice()), (Outcome::Sustained, [].as_slice()));
         assert_eq!(verdict.to_string(), "sustained");
     }
 
     #[test]
-    fn the_trend_decides_whatever_the_arrivals_drew() {
+    fn the_trend_decides_despite_random_arrivals() {
         let mut run = Run::well();
         run.producer["achieved_rate"] = json!(900.0);
         for (trend, outcome, is_tentative) in [
@@ -361,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn an_undrained_rate_collapsed_and_is_lossy_where_what_did_come_was_not_whole() {
+    fn an_undrained_rate_is_collapsed_or_with_gaps_lossy() {
         let mut run = Run::well();
         run.collapse();
         run.consumer["integrity"]["streams"][0]["received"] = json!(15_000);
@@ -394,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn of_several_processes_those_are_named_that_are_to_blame() {
+    fn reasons_name_the_responsible_processes() {
         let mut run = Run::well();
         run.other_consumers = vec![run.consumer.clone(), run.consumer.clone()];
         assert_eq!(run.verdict().to_string(), "sustained");
@@ -413,7 +413,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quota_that_runs_out_is_said_at_a_rate_that_is_carried_too() {
+    fn cpu_throttling_is_reported_at_sustained_rates_too() {
         let mut run = Run::well();
         run.consumer["resources"]["cpu_quota"] = json!(0.1);
         run.consumer["resources"]["throttled_share"] = json!(0.04);
@@ -426,7 +426,7 @@ mod tests {
     }
 
     #[test]
-    fn a_busy_harness_marks_failing_verdicts_and_one_that_stood_still_all() {
+    fn cpu_load_marks_failing_verdicts_and_a_pause_marks_all() {
         let mut busy = Run::well();
         busy.consumer["resources"]["cpu_seconds"] = json!(19.0);
         assert!(!busy.verdict().harness_bound);

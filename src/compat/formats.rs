@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_store_of_an_older_result_is_read_from_its_words_once() {
+    fn infers_the_store_of_an_older_result_from_its_description() {
         for (store, header, traits) in [
             ("s3, bucket `b` on AWS S3 in us-east-1", "", json!(["aws", false, false])),
             (

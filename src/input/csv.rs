@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_names_make_a_header() {
+    fn detects_a_header_only_from_column_names() {
         assert_eq!(delimiter_of_header(b"id,\"first name\""), Some(b','));
         assert_eq!(delimiter_of_header("id;größe".as_bytes()), Some(b';'));
         for line in ["id", "Hello, world", "1,2", "{\"a\":1,\"b\":2}", "a,"] {

@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_decoded_is_named() {
+    fn decoding_errors_name_the_encoding() {
         for (file, name) in [
             (b"\x28\xb5\x2f\xfd...".as_slice(), "zstd"),
             (b"\xff\xfe\0\0a\0\0\0", "UTF-32"),

@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn an_upper_end_takes_commits_however_many_messages_there_are() {
+    fn an_upper_bound_needs_enough_commits_not_messages() {
         for (commit_ms, has_bursts, enough_seconds) in
             [(100, false, 25), (1, false, 25), (1_000, false, 250), (100, true, 250)]
         {

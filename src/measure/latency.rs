@@ -217,7 +217,7 @@ mod tests {
         }
 
         #[test]
-        fn merging_is_recording_everything_in_one(
+        fn merging_equals_recording_into_one(
             a in proptest::collection::vec(-1000i64..1_000_000_000, 0..100),
             b in proptest::collection::vec(-1000i64..1_000_000_000, 0..100),
         ) {
@@ -234,7 +234,7 @@ mod tests {
         }
 
         #[test]
-        fn latencies_are_the_same_after_an_event(
+        fn latencies_round_trip_through_serde(
             values in proptest::collection::vec(-1000i64..1_000_000_000_000, 0..100),
             more in proptest::collection::vec(0i64..1_000_000_000, 0..10),
         ) {
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_cleared_is_as_good_as_new() {
+    fn clear_resets_everything() {
         let mut latencies = Latencies::default();
         for us in [-5, 3_000_000, 7] {
             latencies.record(us, 2);
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn few_values_have_percentiles_among_them() {
+    fn percentiles_of_few_values_are_recorded_values() {
         for n in 1..=3 {
             let mut latencies = Latencies::default();
             (1..=n).for_each(|i| latencies.record(i * 1_000_003, 1));

@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn four_commits_tell_and_three_do_not() {
+    fn a_trend_needs_four_commits() {
         let growing = |second| 1.0 + 0.2 * second;
         assert_eq!(Lateness::trend(&[run(3, growing)], 1.0), Trend::Unknown);
         let trend = Lateness::trend(&[run(4, growing)], 1.0);
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn what_polling_or_the_scheduler_may_add_is_no_growth() {
+    fn polling_and_scheduling_jitter_is_no_growth() {
         assert_eq!(Lateness::trend(&[run(8, |second| 0.015 * second)], 0.0), Trend::Level);
         let mut brief = Lateness::new(Duration::from_millis(100), false);
         for ready in (1..=20).map(|commit| f64::from(commit) / 10.0) {

@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn each_fault_is_told_apart() {
+    fn distinguishes_loss_duplication_and_reordering() {
         let lost = account(&[0..10, 15..20], Some(25));
         assert_eq!((lost.lost, lost.first_lost.as_slice()), (10, [(10, 14), (20, 24)].as_slice()));
         assert_eq!((lost.duplicated, lost.out_of_order), (0, 0));
@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn what_came_before_us_is_not_lost() {
+    fn messages_before_the_start_are_not_lost() {
         let mut ledger = Ledger::new(Follows::FromTheFirst);
         ledger.record(&0u8, 100..110);
         ledger.record(&0, 115..120);
@@ -349,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_of_a_stream_are_whole_together() {
+    fn shares_of_a_stream_merge_without_gaps() {
         let part = |ranges: &[Range<u64>]| {
             let mut ledger = Ledger::new(Follows::APart);
             ranges.iter().for_each(|range| ledger.record(&0u8, range.clone()));
@@ -369,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn a_part_that_is_to_be_in_order_tells_a_late_message_from_a_lost_one() {
+    fn an_ordered_share_distinguishes_late_from_lost() {
         let mut ledger = Ledger::new(Follows::APart);
         ledger.expect_order(true);
         ledger.record(&0u8, 100..110);

@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_measured_is_decided_by_when_a_message_was_due() {
+    fn the_window_goes_by_due_time() {
         let mut meter = Meter::new(1_000..3_000);
         assert!(!meter.record(10_000, 99_000, 1)); // first: the warm-up ends at 11,000
         assert!(!meter.record(10_999, 99_000, 1)); // due within it, came long after: left out

@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_percentile_is_refused() {
+    fn invalid_percentiles_are_refused() {
         let many: Vec<_> = (1..=21).map(|percentile| percentile.to_string()).collect();
         for text in ["", "0", "-1", "101", "x", "50,", "nan", "inf", &many.join(",")] {
             assert!(text.parse::<Percentiles>().is_err(), "{text}");

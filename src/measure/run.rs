@@ -36,7 +36,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn runs_hold_what_was_added_in_order(values in proptest::collection::vec((-3i64..3, 0u64..4), 0..50)) {
+        fn run_length_encoding_keeps_the_order(values in proptest::collection::vec((-3i64..3, 0u64..4), 0..50)) {
             let (mut run, mut ended) = (Run::default(), Vec::new());
             for &(value, count) in &values {
                 ended.extend(run.add(value, count));

@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stages_are_kept_in_the_order_of_the_way() {
+    fn stages_are_in_pipeline_order() {
         let mut waterfall = Waterfall::default();
         waterfall.record(Stage::Fetched, 700, 10);
         waterfall.record(Stage::HandedOver, 300, 10);

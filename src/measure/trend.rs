@@ -26,7 +26,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_has_its_slope_whatever_a_few_outliers_say() {
+    fn the_slope_is_robust_to_outliers() {
         let mut line: Vec<_> = (0..30).map(|x| (f64::from(x), 5.0 + 2.0 * f64::from(x))).collect();
         assert_eq!(theil_sen_slope(&line), Some(2.0));
         for outlier in [3, 11, 25] {

@@ -327,14 +327,14 @@ mod tests {
     }
 
     #[test]
-    fn rates_that_mean_nothing_are_refused() {
+    fn invalid_rates_are_refused() {
         for text in ["0", "-1", "nan", "inf", "1e12", "", "x", "0.0000001", "-0.0"] {
             assert!(text.parse::<Rate>().is_err(), "{text}");
         }
     }
 
     #[test]
-    fn seconds_that_mean_nothing_are_refused() {
+    fn invalid_durations_are_refused() {
         for text in ["0", "-1", "nan", "inf", "1e12", "", "x"] {
             assert!(text.parse::<Seconds>().is_err(), "{text}");
         }

@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_from_outside_is_taken_for_markdown() {
+    fn escapes_markdown_and_html() {
         assert_eq!(escaped("a|b\n<img> [x](y) `c`"), "a\\|b &lt;img> \\[x\\](y) \\`c\\`");
     }
 }

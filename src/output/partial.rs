@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_regular_file_is_written_in_place() {
+    fn special_files_are_written_in_place() {
         let directory = tempfile::tempdir().unwrap();
         let [file, link, socket, new] =
             ["file", "link", "socket", "new"].map(|name| directory.path().join(name));
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_that_cannot_be_is_named() {
+    fn an_uncreatable_directory_is_named() {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("file");
         fs::write(&file, b"").unwrap();

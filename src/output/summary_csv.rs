@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn text_is_never_a_formula() {
+    fn escapes_spreadsheet_formulas() {
         for text in ["=1+1.toml", "+1", "-1+1", "@SUM(A1)", "\t=1", "\r=1", " =1"] {
             assert_eq!(Cell::Text(text.to_owned()).text(), format!("'{text}"));
             assert_eq!(Cell::Text(text.to_owned()).json(), text);

@@ -335,7 +335,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_that_can_be_dispensed_with_are_left_out_where_there_is_no_room() {
+    fn drops_optional_columns_in_a_narrow_terminal() {
         let row = vec![
             ("rate/s", "1000".to_owned()),
             ("p75 ms", "1.0".to_owned()),

@@ -259,7 +259,7 @@ fn a_young_topic_is_averaged_over_its_life() {
 }
 
 #[test]
-fn the_peak_is_counted_in_partitions_that_it_was_not_sought_in() {
+fn the_peak_is_counted_on_held_out_partitions() {
     let mut topic = Topic::new(240, "", daily(2));
     topic.partitions.resize(300, Partition::default());
     topic.shape.partitions = 300;
@@ -387,7 +387,7 @@ fn many_partitions_that_the_broker_cannot_search_share_a_deadline() {
 }
 
 #[test]
-fn what_the_user_may_not_read_is_left_open() {
+fn forbidden_reads_leave_their_options_unset() {
     let mut topic = Topic { may_be_read: false, ..Topic::new(2, "", daily(2)) };
     topic.shape.configuration.clear();
     let printed = topic.printed();

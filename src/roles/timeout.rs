@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_drain_is_longer_by_what_the_store_did_not_answer_up_to_a_limit() {
+    fn stalls_extend_the_drain_timeout_up_to_a_limit() {
         let seconds = Duration::from_secs;
         let mut drain = Timeout::begin(seconds(60), seconds(120), seconds(7));
         for (unanswered, longer) in [(7, 0), (0, 0), (37, 30), (127, 120), (500, 120)] {

@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn this_process_has_taken_something() {
+    fn reports_nonzero_resource_usage() {
         let before = cpu_seconds();
         let mut sum = 0u64;
         while cpu_seconds() - before < 0.01 {

@@ -38,7 +38,7 @@ fn the_harness_reaches_tables_and_brokers_only_through_a_transport() {
 }
 
 #[test]
-fn only_the_command_line_knows_what_was_released() {
+fn only_cli_imports_compat() {
     for folder in fs::read_dir("src").unwrap().map(|entry| entry.unwrap().path()) {
         if !["cli", "compat"].iter().any(|name| folder.ends_with(name)) {
             let import = imports(&folder).into_iter().find(|import| import.contains("compat"));

@@ -6,7 +6,7 @@ const BENCH: &str = "bench --range-start 1000 --range-end 2000 --range-step 1000
                      --autocommit-duration-ms 50 --warmup-seconds 0 --quiet";
 
 #[test]
-fn a_bench_fails_where_a_rate_is_not_as_it_should_be() {
+fn a_failed_assertion_fails_the_bench() {
     let asserting = |assertions: &[&str]| {
         assertions
             .iter()
@@ -33,7 +33,7 @@ fn a_collapsed_rate_is_never_a_pass() {
 }
 
 #[test]
-fn what_no_run_could_meet_is_refused_before_it_starts() {
+fn impossible_assertions_are_refused_up_front() {
     for (assertion, words) in [
         ("p99<100", ["100ms or 100s", "--assert"]),
         ("3000:p99<1s", ["3000", "none of the rates"]),

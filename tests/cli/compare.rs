@@ -32,7 +32,7 @@ fn two_sets(bench: &Finished, factor: f64) {
 }
 
 #[test]
-fn a_difference_is_told_from_how_runs_differ_by_themselves() {
+fn tells_a_difference_from_noise() {
     let bench = s3mq(BENCH).run();
     bench.exits(0);
     let compare =
@@ -78,7 +78,7 @@ fn a_difference_is_told_from_how_runs_differ_by_themselves() {
 
 /// A figure that one run doesn't have, and a setting that only some runs have.
 #[test]
-fn what_is_not_known_of_every_run_is_no_pass() {
+fn a_figure_missing_from_a_run_fails_the_gate() {
     let bench = s3mq(BENCH).run();
     bench.exits(0);
     let compare =

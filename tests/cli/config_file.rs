@@ -119,7 +119,7 @@ fn files_that_are_not_in_the_working_directory_are_sought_beside_the_config() {
 }
 
 #[test]
-fn a_file_that_can_not_be_meant_is_refused() {
+fn an_invalid_config_file_is_refused() {
     for (text, words) in [
         ("rates = 1000", "`rates` is no option"),
         ("rate = [", "bench.toml"),

@@ -47,7 +47,7 @@ fn a_low_limit_of_open_files_is_raised_or_refused() {
 
 /// Too few file descriptors are ours, and no failure of the store.
 #[test]
-fn too_few_file_descriptors_are_never_booked_on_the_store() {
+fn running_out_of_file_descriptors_is_not_blamed_on_the_store() {
     let store = Store::start();
     store.s3mq("preload --lake-path queue --versions 300 --quiet").run().exits(0);
     // Enough for the runtime and a connection, never for two.

@@ -100,7 +100,7 @@ fn a_path_comes_before_the_bucket_in_the_requests_of_both_clients() {
 }
 
 #[test]
-fn a_private_authority_is_believed_where_it_is_given() {
+fn a_given_ca_certificate_is_trusted() {
     let store = Store::start();
     let endpoint = tls_door(store.endpoint());
     let tls = |command: S3mq| command.env("MINIO_S3_ENDPOINT", &endpoint);
@@ -111,7 +111,7 @@ fn a_private_authority_is_believed_where_it_is_given() {
 }
 
 #[test]
-fn an_unchecked_certificate_is_said_loudly() {
+fn insecure_prints_a_warning() {
     let store = Store::start();
     let endpoint = tls_door(store.endpoint());
     let all = every_command_works(&store, |command| {
@@ -131,7 +131,7 @@ fn an_unchecked_certificate_is_said_loudly() {
 }
 
 #[test]
-fn a_certificate_of_another_host_is_not_believed() {
+fn a_certificate_for_another_host_is_rejected() {
     let store = Store::start();
     let endpoint = tls_door_on("127.0.0.2", store.endpoint());
     let check = store.s3mq("check").env("MINIO_S3_ENDPOINT", &endpoint).env("S3MQ_CA_CERT", AUTHORITY);
@@ -139,7 +139,7 @@ fn a_certificate_of_another_host_is_not_believed() {
 }
 
 #[test]
-fn what_is_wrong_with_certificates_is_refused() {
+fn invalid_certificate_options_are_refused() {
     let store = Store::start();
     let check = |arguments: &str| store.s3mq(&format!("check {arguments}"));
     check("--insecure").run().refuses(&["--insecure", "https://"]);
@@ -190,7 +190,7 @@ fn the_other_scheme_is_suggested() {
 }
 
 #[test]
-fn a_server_that_knows_no_s3_is_said_to_be_one() {
+fn a_non_s3_server_is_diagnosed() {
     for status in ["200 OK", "404 Not Found"] {
         let headers = "Content-Type: text/html\r\n";
         let gateway = Gateway::alone(move |_| answer(status, headers, "<html><body>Welcome</body></html>"));
@@ -232,7 +232,7 @@ fn another_region_is_said() {
 /// Whatever the environment has for other programs: all requests go to the endpoint that was given, and a commit
 /// keeps its condition.
 #[test]
-fn nothing_ambient_leads_a_request_elsewhere_or_weakens_a_commit() {
+fn the_environment_cannot_redirect_requests_or_weaken_commits() {
     let elsewhere = TcpListener::bind("127.0.0.1:0").unwrap();
     elsewhere.set_nonblocking(true).unwrap();
     let elsewhere_url = format!("http://{}", elsewhere.local_addr().unwrap());

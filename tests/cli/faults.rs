@@ -45,7 +45,7 @@ fn a_file_that_is_wrong_is_refused_by_file_rule_and_key() {
 }
 
 #[test]
-fn a_lock_whose_answers_get_lost_stays_the_benchs_own() {
+fn a_bench_keeps_its_lock_when_responses_are_lost() {
     // As it is taken, and at the first heartbeat: applied, said to have failed, and found there when sent again.
     let (_directory, path) = file(
         "[[rule]]\nmethod = 'PUT'\nkey = '*/.s3mq-bench.lock'\nnth = [1, 3]\naction = 'apply-then-status'\nstatus = 500",
@@ -122,7 +122,7 @@ fn every_result_says_that_there_were_faults() {
 }
 
 #[test]
-fn a_bench_that_knows_nothing_of_them_hears_of_faults_from_the_server() {
+fn a_bench_learns_of_faults_from_the_server_header() {
     let (_directory, path) = file("[[rule]]\nkey = 'nothing'\naction = 'reset'");
     let mut server = s3mq("serve --store-model minio-lan").arg("--faults").arg(&path).spawn();
     let said = format!("# faults injected: {}", path.display());
@@ -221,7 +221,7 @@ fn a_proxy_puts_faults_in_front_of_another_store() {
 }
 
 #[test]
-fn what_does_not_go_with_a_proxy_is_refused() {
+fn options_that_conflict_with_proxy_are_refused() {
     let proxy = || s3mq("serve --proxy http://127.0.0.1:1");
     proxy().arg("--data-dir=data").run().refuses(&["--data-dir", "--proxy"]);
     proxy().arg("--bucket=mine").run().refuses(&["--bucket together with --proxy"]);

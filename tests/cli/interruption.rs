@@ -242,7 +242,7 @@ fn a_killed_bench_leaves_no_stopped_child_either() {
 }
 
 #[test]
-fn a_reader_that_goes_away_is_nobodys_failure() {
+fn a_broken_pipe_is_no_failure() {
     for command in
         ["bench --range-start 100 --range-end 200 --range-step 100 --seconds-to-stream 1", "bench --help"]
     {
@@ -253,7 +253,7 @@ fn a_reader_that_goes_away_is_nobodys_failure() {
 }
 
 #[test]
-fn logging_at_its_loudest_blocks_nothing() {
+fn trace_logging_does_not_block() {
     // The requests of a preload are as many on every machine.
     let bench = "bench --rate 200 --seconds-to-stream 1 --preload-versions 10 --checkpoint-interval 0";
     let finished = s3mq(bench).env("RUST_LOG", "trace").run();

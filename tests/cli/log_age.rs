@@ -103,7 +103,7 @@ fn a_preload_is_whole_and_an_interrupted_one_says_so() {
 }
 
 #[test]
-fn a_checkpoint_is_made_where_its_version_is_there() {
+fn a_checkpoint_needs_an_existing_version() {
     let store = Store::start();
     store.s3mq("preload --lake-path aged --versions 20 --checkpoint-interval 0 --quiet").run().exits(0);
     let has_checkpoint = || store.keys().iter().any(|key| key.ends_with("00012.checkpoint.parquet"));

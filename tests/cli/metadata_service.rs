@@ -35,7 +35,7 @@ fn on_s3(store: &Store, command: &str) -> S3mq {
 }
 
 #[test]
-fn static_keys_never_touch_it() {
+fn static_keys_never_query_the_metadata_service() {
     let store = Store::start();
     let (endpoint, came) = service();
     for command in [

@@ -72,7 +72,7 @@ fn results_that_are_gone_in_the_middle_of_a_run_end_it() {
 }
 
 #[test]
-fn results_that_nobody_can_read_are_no_success() {
+fn unwritable_stdout_is_a_failure() {
     let store = Store::start();
     store.s3mq("producer --lake-path full --rate max --messages 5").run().exits(0);
     for command in [
@@ -90,7 +90,7 @@ fn results_that_nobody_can_read_are_no_success() {
 }
 
 #[test]
-fn a_standard_error_that_can_not_be_written_is_nobodys_failure() {
+fn unwritable_stderr_is_no_failure() {
     let finished = s3mq(RATE).env("RUST_LOG", "trace").stderr_to("/dev/full").run();
     finished.exits(0);
     finished.read("benchmark-results/200.json");

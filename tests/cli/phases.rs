@@ -136,7 +136,7 @@ fn has_data(bench: &Running) -> bool {
 }
 
 #[test]
-fn while_it_opens() {
+fn survives_signals_while_opening() {
     static OPENING: Phase = Phase {
         // Whoever opens a table lists it.
         options: |seconds| format!("--seconds-to-stream {seconds}"),
@@ -148,7 +148,7 @@ fn while_it_opens() {
 }
 
 #[test]
-fn while_it_warms_up() {
+fn survives_signals_during_the_warm_up() {
     static WARM_UP: Phase = Phase {
         options: |seconds| format!("--seconds-to-stream {seconds} --warmup-seconds {}.9", seconds - 1),
         delayed: "",
@@ -159,7 +159,7 @@ fn while_it_warms_up() {
 }
 
 #[test]
-fn while_it_streams() {
+fn survives_signals_while_streaming() {
     static STREAMING: Phase = Phase {
         options: |seconds| format!("--seconds-to-stream {seconds} --warmup-seconds 0"),
         delayed: "",
@@ -170,7 +170,7 @@ fn while_it_streams() {
 }
 
 #[test]
-fn while_it_drains() {
+fn survives_signals_while_draining() {
     static DRAINING: Phase = Phase {
         options: |_| "--seconds-to-stream 3".to_owned(),
         delayed: "method = 'GET'\nkey = '*.parquet'\ndelay_ms = 3_000",

@@ -56,7 +56,7 @@ fn a_report_has_the_answer_and_the_figures_of_the_results() {
 }
 
 #[test]
-fn what_comes_from_outside_is_escaped() {
+fn external_text_is_escaped() {
     let bench = s3mq(BENCH).run();
     bench.exits(0);
     let file = "benchmark-results/500.json";
@@ -71,7 +71,7 @@ fn what_comes_from_outside_is_escaped() {
 }
 
 #[test]
-fn what_are_no_results_is_refused_on_one_line() {
+fn a_directory_without_results_is_refused_on_one_line() {
     s3mq("report nothing").run().exits(2).complains(&["nothing"]);
     let report = s3mq("report .");
     fs::write(report.path("100.json"), "{}").unwrap();

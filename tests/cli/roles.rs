@@ -168,7 +168,7 @@ fn a_consumer_that_starts_at_a_version_receives_what_is_there_from_it_on() {
 }
 
 #[test]
-fn what_a_stream_held_before_the_version_that_a_consumer_starts_at_is_not_lost() {
+fn messages_before_the_start_version_are_not_lost() {
     let store = Store::start();
     let mut producer = store
         .s3mq("producer --lake-path midway --rate 1000 --messages 50000 --autocommit-duration-ms 20")

@@ -32,7 +32,7 @@ fn a_bench_keeps_its_secret() {
 
 /// Failing in every way that has to do with them, and saying all that there is to say.
 #[test]
-fn nothing_that_fails_says_a_secret() {
+fn errors_do_not_leak_secrets() {
     const SECRET: &str = "wJalrXUtnFEMI-a-secret-that-nobody-may-see";
     const TOKEN: &str = "FwoGZXIvYXdzE-a-token-that-nobody-may-see";
     let store = Store::start();

@@ -129,7 +129,7 @@ async fn everything_is_there(client: &Client, known: &AllKnown) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_it_refuses_is_a_line_for_people() {
+async fn refusals_are_one_readable_line() {
     let store = Store::with("--max-memory-mib 1");
     let client = client(store.endpoint());
     let long = "x".repeat(1025);

@@ -246,7 +246,7 @@ fn a_preflight_takes_no_longer_than_a_request_may() {
 }
 
 #[test]
-fn what_will_not_heal_ends_at_once_without_a_preflight_too() {
+fn permanent_errors_fail_fast_without_a_preflight() {
     let store = Store::start();
     for (variable, value, word) in [
         ("MINIO_S3_SECRET_ACCESS_KEY", "wrong", "SignatureDoesNotMatch"),

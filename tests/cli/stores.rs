@@ -478,7 +478,7 @@ fn a_preflight_whose_puts_are_refused_for_now_ends_with_its_own_deadline() {
 
 /// A DELETE without a condition could take the lock of whoever took it over meanwhile away.
 #[test]
-fn a_lock_is_given_back_on_condition() {
+fn a_lock_is_released_conditionally() {
     let store = Store::start();
     let gateway = Gateway::before(store.endpoint(), |_| None);
     at(store.s3mq(BENCH), &gateway).run().exits(0);
@@ -496,7 +496,7 @@ fn a_lock_is_given_back_on_condition() {
 
 /// Signatures carry a time: a clock that is off is no matter of the policy.
 #[test]
-fn a_clock_that_is_off_is_said_with_by_how_much() {
+fn clock_skew_is_reported_with_its_size() {
     let store = Store::start();
     let later_seconds = s3mq_clock::wall_us() as u64 / 1_000_000 + 3600;
     let date = httpdate::fmt_http_date(std::time::UNIX_EPOCH + Duration::from_secs(later_seconds));
@@ -519,7 +519,7 @@ fn a_clock_that_is_off_is_said_with_by_how_much() {
 
 /// A store that takes only names of the form BUCKET.HOST says so, and how to give them.
 #[test]
-fn a_store_that_wants_the_bucket_in_the_host_name_is_said_to() {
+fn a_need_for_virtual_hosted_addressing_is_diagnosed() {
     let store = Store::start();
     let sentence = "Please use virtual hosted style to access.";
     let gateway = Gateway::alone(move |_| refusal("403 Forbidden", "SecondLevelDomainForbidden", sentence));
@@ -531,7 +531,7 @@ fn a_store_that_wants_the_bucket_in_the_host_name_is_said_to() {
 
 /// Whatever a store says for its refusal is shown.
 #[test]
-fn the_stores_own_sentence_is_shown() {
+fn the_stores_error_message_is_shown() {
     let store = Store::start();
     let sentence = "Access denied by bucket quota of tenant 7";
     let gateway = Gateway::alone(move |_| refusal("403 Forbidden", "AccessDenied", sentence));
@@ -552,7 +552,7 @@ fn the_stores_own_sentence_is_shown() {
 
 /// Gateways of another age, or of another mind: what they do beside the protocol is no hindrance.
 #[test]
-fn odd_answers_are_no_hindrance() {
+fn unusual_responses_are_tolerated() {
     let http_1_0 = |_: &str, answer: Vec<u8>| {
         let text = answer.strip_prefix(b"HTTP/1.1").map(|rest| [b"HTTP/1.0", rest].concat());
         text.unwrap_or(answer)

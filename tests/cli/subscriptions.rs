@@ -21,7 +21,7 @@ fn stats(store: &Store, path: &str) -> Value {
 }
 
 #[test]
-fn what_a_consumer_acknowledged_does_not_come_to_the_next() {
+fn acknowledged_messages_are_not_redelivered() {
     let store = Store::start();
     produce(&store, "table", 1_000);
     let consume = |more: &str| {
@@ -81,7 +81,7 @@ fn a_subscription_is_listed_moved_and_deleted() {
 }
 
 #[test]
-fn what_does_not_go_together_is_refused() {
+fn conflicting_options_are_refused() {
     for (arguments, words) in [
         ("--subscription a/b", ["letters, digits", "--subscription"]),
         ("--subscription a --subscription-type some", ["key_shared", "--subscription-type"]),
@@ -176,7 +176,7 @@ fn flags_or_the_variable_replace_the_subscriptions_of_a_file() {
 }
 
 #[test]
-fn a_role_serves_its_figures() {
+fn a_role_serves_metrics() {
     let store = Store::start();
     produce(&store, "table", 100);
     // No other test takes a port of this address.

@@ -16,7 +16,7 @@ const TWO_RATES: &str = "bench --range-start 200 --range-end 400 --range-step 20
 
 /// An upgrade in the middle of a sweep.
 #[test]
-fn a_binary_that_is_replaced_while_it_runs_is_gone_on_with() {
+fn survives_the_replacement_of_its_binary() {
     let directory = tempfile::tempdir().unwrap();
     let copy = directory.path().join("s3mq");
     // By another process: a child of another test could inherit the open file, which then can't be run (ETXTBSY).
@@ -43,7 +43,7 @@ fn a_binary_that_is_replaced_while_it_runs_is_gone_on_with() {
 
 /// A shell or a supervisor may signal children before their parent.
 #[test]
-fn a_signal_that_the_children_hear_first_is_an_interruption_all_the_same() {
+fn a_signal_that_reaches_the_children_first_is_an_interruption() {
     for (options, count) in [("", 2), ("--preload-versions 100000", 1)] {
         let bench = s3mq(&format!("{TWO_RATES} {options}")).spawn();
         let roles = wait_for("its children", || {
@@ -86,7 +86,7 @@ fn colours_are_left_out_where_they_are_not_wanted() {
 
 /// What a minimal container or a scheduler leaves out.
 #[test]
-fn little_of_an_environment_is_enough() {
+fn runs_in_a_minimal_environment() {
     const RATE: &str = "bench --rate 200 --seconds-to-stream 1 --autocommit-duration-ms 50 --quiet";
     // No HOME, no PATH, no TMPDIR, a time zone with an odd offset.
     let bare = s3mq(RATE).env_remove("HOME").env("TZ", "Asia/Kathmandu").run();

@@ -155,7 +155,7 @@ fn a_bench_sends_the_records_of_a_file() {
 }
 
 #[test]
-fn values_may_be_as_odd_as_the_bench_takes_them() {
+fn accepts_extreme_values() {
     let store = Store::start();
     let finished = store
         .s3mq("bench --range-start 100 --range-end 100 --range-step 1 --seconds-to-stream 1 --keep-data")

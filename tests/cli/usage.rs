@@ -12,7 +12,7 @@ fn with_variables(arguments: &str) -> S3mq {
 }
 
 #[test]
-fn rates_that_mean_nothing_are_refused() {
+fn invalid_rates_are_refused() {
     for rate in ["0", "-1", "-0.5", "nan", "inf", "-inf", "1e12", "many"] {
         for flag in ["start", "end", "step"] {
             let others = ["start", "end", "step"].into_iter().filter(|other| *other != flag);
@@ -74,7 +74,7 @@ fn a_range_that_runs_backwards_is_refused() {
 }
 
 #[test]
-fn a_sweep_of_more_rates_than_anybody_waits_for_is_refused() {
+fn a_sweep_of_too_many_rates_is_refused() {
     s3mq("bench --range-start 1 --range-end 100000000 --range-step 0.000001 --data-dir data")
         .run()
         .refuses(&["--range-step"]);
@@ -91,7 +91,7 @@ fn a_rate_at_which_no_message_is_due_is_refused() {
 }
 
 #[test]
-fn times_that_mean_nothing_are_refused() {
+fn invalid_times_are_refused() {
     for seconds in ["0", "-1", "nan", "inf", "1e12"] {
         s3mq(BENCH).arg(format!("--seconds-to-stream={seconds}")).run().refuses(&["--duration"]);
         s3mq(BENCH)

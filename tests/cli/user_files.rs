@@ -139,7 +139,7 @@ fn a_bench_takes_its_payload_from_standard_input() {
 }
 
 #[test]
-fn few_records_are_warned_of_where_they_flatter_compression() {
+fn warns_if_few_records_exaggerate_compression() {
     let many: String = (0..20_000).map(|number| format!("{number:099}\n")).collect();
     for (compression, records, is_flattered) in
         [("lz4", RECORDS, true), ("none", RECORDS, false), ("zstd", &many, false)]

@@ -149,7 +149,7 @@ fn a_compressed_topic_costs_about_the_same_without_its_payloads() {
 
 #[test]
 #[ignore = "needs Kafka"]
-fn what_a_table_lacks_is_named() {
+fn warns_of_features_that_a_table_lacks() {
     let broker = Broker::take();
     let [empty, transactional] = ["empty", "transactional"].map(|name| broker.create_topic(name, 1));
     let compacted = broker.create_topic_with("compacted", 1, &[("cleanup.policy", "compact")]);
@@ -187,7 +187,7 @@ fn what_a_table_lacks_is_named() {
 
 #[test]
 #[ignore = "needs Kafka"]
-fn the_permission_to_describe_is_enough_for_the_rates() {
+fn the_describe_acl_is_enough_for_the_rates() {
     let broker = Broker::take();
     let (topic, writer) = (broker.create_topic("described", 1), producer(&[]));
     writer.send(BaseRecord::<str, _>::to(&topic).payload("secret")).unwrap();

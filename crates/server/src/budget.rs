@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_given_back_can_be_taken_again() {
+    fn released_bytes_can_be_reserved_again() {
         let budget = Budget::new(100);
         let mut first = budget.take(60).unwrap();
         assert_eq!(budget.take(41).unwrap_err().kind(), io::ErrorKind::StorageFull);

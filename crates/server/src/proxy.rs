@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn what_holds_for_a_connection_goes_no_further() {
+    fn strips_hop_by_hop_headers() {
         let mut headers = HeaderMap::new();
         for (name, value) in [
             ("connection", "close, X-Mine"),

@@ -47,7 +47,7 @@ mod tests {
 
     /// A parser without a limit overflows the stack, which ends the process.
     #[test]
-    fn a_file_without_end_of_nesting_is_refused() {
+    fn deeply_nested_toml_is_refused() {
         let many = 200_000;
         for text in [
             format!("a = {}", "[".repeat(many)),

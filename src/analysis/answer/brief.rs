@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_is_not_parted_at_the_end_of_a_line() {
+    fn wrapping_keeps_a_limit_on_one_line() {
         let start = "x".repeat(MAX_COLUMNS - 10);
         assert_eq!(wrapped(&format!("{start} p99 < 800 ms.")), [&start, "  p99 < 800 ms."]);
     }

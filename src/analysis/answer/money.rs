@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn padding_that_compression_flatters_is_in_the_answer() {
+    fn the_answer_warns_of_compressible_padding() {
         for (payload, is_warned) in [("text", true), ("random", false)] {
             let info = info_of(&format!("--message-size 1000 --data-compression zstd --payload {payload}"));
             assert_eq!(answer(&info, &costing(1.0)).to_string().contains("come out too low"), is_warned);

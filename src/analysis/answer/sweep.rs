@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn the_highest_rate_that_is_carried_and_what_comes_of_the_next() {
+    fn names_the_highest_sustained_rate_and_why_the_next_fails() {
         let plain = &RunContext::default();
         let [low, high, top] = &["1k", "20k", "40k"].map(|rate| step(rate, Outcome::Sustained));
         let [fails, fails_low] = &["30k", "100"].map(|rate| step(rate, Outcome::Degrading));
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_store_whose_prices_they_are_sends_a_bill() {
+    fn says_would_cost_unless_the_prices_are_the_stores() {
         use StoreKind::*;
         for (kind, region, priced_store, is_billed, name) in [
             (Aws, Some("us-east-1"), Some(Aws), true, "on S3 in us-east-1, in a run of"),

@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_that_is_enough_and_dearer_is_called_both() {
+    fn says_if_a_store_meets_the_objective_but_costs_more() {
         let kafka = StepReport { transport: TransportKind::Kafka, ..costing(0.0) };
         for (limit, usd, broker_usd, costs_more, end, words) in [
             (
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn catching_up_stands_beside_that_of_kafka() {
+    fn shows_the_catch_up_speed_of_both_sides() {
         let steps = [
             paused(20_000, 8.0, 200),
             StepReport { transport: TransportKind::Kafka, ..paused(20_000, 0.5, 5) },

@@ -54,7 +54,7 @@ fn a_delay_moves_the_stage_that_waits_for_it_and_no_other() {
 
 /// Nagle's algorithm at the store: a small answer waits for the client's delayed acknowledgement, some 40 ms.
 #[test]
-fn a_store_that_holds_small_answers_back_is_recognised() {
+fn delayed_small_responses_are_diagnosed() {
     // One that is slow at everything isn't.
     for (methods, is_recognised) in [("'GET'", true), ("['GET', 'PUT']", false)] {
         let bench = bench().rule(&format!("method = {methods}\naction = 'delay'\ndelay_ms = 41"));

@@ -205,7 +205,7 @@ fn keep(row: &Value, is_met: bool) {
 }
 
 #[test]
-fn the_interval_of_p99_holds_the_truth() {
+fn the_confidence_interval_covers_the_true_p99() {
     for (store, interval, truth_us) in settings(HEAVY) {
         for commits in [200, 600, 3_000].into_iter().filter(|&commits| file().is_some() || commits == 600) {
             let run = |seed| Run::new(store, interval, f64::from(commits) * interval, seed).finish();

@@ -34,7 +34,7 @@ fn each_subscription_gets_each_message_once() {
 }
 
 #[test]
-fn what_one_subscription_loses_is_lost_although_the_other_got_it() {
+fn a_loss_in_one_subscription_is_not_masked_by_another() {
     let memory = Memory { unlucky: Some("search"), ..Memory::default() };
     let (steps, _) = clock::run(sweep(TWO, memory, Actor::play));
     let step = &steps[0];

@@ -54,7 +54,7 @@ fn the_figures_so_far_are_those_of_a_shorter_rate_and_stay_partial() {
 }
 
 #[test]
-fn a_process_that_gives_no_account_keeps_nobody_waiting() {
+fn a_process_without_a_final_report_does_not_delay_the_exit() {
     let directory = tempfile::tempdir().unwrap();
     interrupt(directory.path(), "", 20.1, |actor, memory| async move {
         let _never_ends = actor.connection();

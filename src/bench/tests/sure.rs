@@ -12,7 +12,7 @@ fn the_drifting_wait_of_rare_messages_is_no_growth() {
 }
 
 #[test]
-fn the_last_commit_keeps_its_turn_so_that_four_show_an_overload() {
+fn four_commits_show_an_overload() {
     for arrival in ["uniform", "burst"] {
         let bench = Bench::at(100, &format!("--seconds-to-stream 4 --message-size 500 --arrival {arrival}"))
             .unhedged();

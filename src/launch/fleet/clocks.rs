@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_lies_between_the_write_that_it_saw_and_the_next() {
+    fn bounds_a_read_by_the_surrounding_writes() {
         let ahead = reading(&[(1, 1_026, 1_030), (3, 1_030, 1_034)]).unwrap();
         assert_eq!((ahead.bounds, ahead.middle_us()), (Bounds { min_us: 986, max_us: 1_014 }, 1_000));
         let right = reading(&[(1, 26, 30), (3, 30, 34)]).unwrap();

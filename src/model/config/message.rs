@@ -159,7 +159,7 @@ mod tests {
     use crate::model::tests::info_of;
 
     #[test]
-    fn padding_that_compression_flatters_draws_a_warning() {
+    fn warns_of_compressible_padding() {
         for (flags, is_warned) in [
             ("--message-size 1000 --data-compression zstd", true),
             ("--message-size 1000 --data-compression zstd --payload random", false),

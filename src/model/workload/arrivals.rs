@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn a_part_that_no_producer_has_is_refused() {
+    fn an_out_of_range_share_is_refused() {
         for text in ["", "1", "0/1", "2/1", "1/0", "-1/2", "1/2/3", "1/10001", "a/b", "1.5/2"] {
             assert!(text.parse::<Share>().is_err(), "{text}");
         }

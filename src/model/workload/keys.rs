@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_spread_over_producers_in_the_same_way_for_ever() {
+    fn the_key_partitioning_is_stable() {
         let producers: Vec<_> = (1..=12).map(|key| producer_of(key, 4)).collect();
         assert_eq!(producers, [1, 2, 0, 0, 0, 0, 0, 0, 3, 1, 1, 0]);
         let of_the_first = (1..=100_000).filter(|key| producer_of(*key, 4) == 0).count();

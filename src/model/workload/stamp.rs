@@ -105,7 +105,7 @@ mod tests {
         }
 
         #[test]
-        fn the_quick_way_and_the_slow_way_agree(
+        fn the_fast_path_agrees_with_the_general_parser(
             us in 1_000_000_000_000_000i64..10_000_000_000_000_000,
             change in proptest::option::of((0usize..18, any::<u8>())),
         ) {

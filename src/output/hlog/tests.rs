@@ -47,7 +47,7 @@ fn logs_of_two_hosts_add_up_to_one() {
 }
 
 #[test]
-fn copies_of_a_message_are_no_further_commits() {
+fn several_consumers_do_not_multiply_the_commit_count() {
     // 100 s of ten consumers, with commits every 100 ms.
     let has_upper_end = |rate: u64| {
         let run = b"#[run: {\"autocommit_duration_ms\":100,\"consumers\":10}]\n".to_vec();
@@ -121,7 +121,7 @@ fn logs_of_the_same_time_add_up_interval_by_interval() {
 }
 
 #[test]
-fn what_is_no_log_is_refused() {
+fn other_files_are_refused() {
     for log in ["", "time_from_start,p50\n1,2\n"] {
         let error = sum_of(&[log.as_bytes()]).err();
         assert!(error.is_some_and(|error| error.contains("log 0 can't be read")), "{log}");

@@ -277,7 +277,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_many_the_first_and_the_last_are_shown() {
+    fn a_selection_keeps_the_first_and_the_last() {
         let all: Vec<_> = (0..100).collect();
         let shown = chosen(&all);
         assert_eq!((shown.len(), shown[0], shown[MAX_LINES - 1]), (MAX_LINES, 0, 99));

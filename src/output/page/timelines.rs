@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_spike_and_a_gap_survive_the_thinning() {
+    fn downsampling_keeps_spikes_and_gaps() {
         let mut intervals: Vec<_> = (1..=100).map(|i| interval(f64::from(i) * 0.1, Some(1.0))).collect();
         intervals[37].p99 = Some(9.0);
         intervals[50..60].iter_mut().for_each(|interval| interval.p99 = None);

@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn it_has_caught_up_with_the_first_batch_that_is_as_late_as_those_before_the_pause() {
+    fn caught_up_means_back_at_the_usual_latency() {
         // The last message of batch 23 is due at 122.9 and comes at 123.5.
         let summary = pause(24);
         assert_eq!((summary.seconds, summary.behind_seconds), (10.0, 11.0));
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_is_still_behind_at_its_end_has_not_caught_up() {
+    fn a_consumer_still_behind_at_the_end_has_not_caught_up() {
         let summary = pause(5);
         assert_eq!((summary.caught_up_seconds, summary.behind_messages), (None, 50));
         assert_eq!(summary.messages_per_second, Some(50.0 / 4.0));

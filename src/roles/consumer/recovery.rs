@@ -49,7 +49,7 @@ mod tests {
     }
 
     #[test]
-    fn it_has_caught_up_with_the_first_message_that_was_due_after_the_answer() {
+    fn recovery_ends_with_the_first_message_due_after_the_stall() {
         assert_eq!(behind(&[]).longest_seconds(), None, "there was no stall");
         let mut recovery = behind(&[20_000_000]);
         recovery.take(12_000_000, 21_000_000);

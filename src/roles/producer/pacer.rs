@@ -372,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn it_stops_when_told_and_hands_over_what_was_due() {
+    fn cancelling_flushes_the_due_messages() {
         let (sender, mut batches) = mpsc::channel(1000);
         let schedule = paced("1000".parse().unwrap(), 1_000_000);
         let (pacer, stop) = pacer(schedule, 10, sender);

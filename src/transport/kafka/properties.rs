@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_client_lacks_is_refused_by_name_and_without_the_password() {
+    fn unsupported_properties_are_refused_without_leaking_the_password() {
         let truststore = "ssl.truststore.location=/tmp/kafka.client.truststore.jks";
         for (text, words) in [
             (

@@ -282,7 +282,7 @@ mod tests {
     use crate::model::kafka::KafkaArgs;
 
     #[test]
-    fn durable_is_a_second_replica_or_a_disk() {
+    fn durability_needs_a_second_replica_or_fsync() {
         for (acks, replicas, (key, value), is_durable) in [
             ("acks=all", 3, ("min.insync.replicas", "2"), true),
             ("acks=all", 3, ("min.insync.replicas", "1"), false),

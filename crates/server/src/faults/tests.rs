@@ -76,7 +76,7 @@ fn every_key_of_a_rule_is_read() {
 }
 
 #[test]
-fn what_is_wrong_with_a_file_is_said_by_rule_and_key() {
+fn errors_name_the_rule_and_the_key() {
     let cases: &[(&str, &[&str])] = &[
         ("", &["[[rule]]"]),
         ("rule = 3", &["rule"]),
@@ -167,7 +167,7 @@ fn methods_and_keys_decide_what_matches() {
 }
 
 #[test]
-fn a_pattern_without_a_star_is_the_whole_key_and_stars_do_not_share_characters() {
+fn glob_patterns_match_whole_keys() {
     let fires = |pattern: &str, key: &str| {
         let plan = plan(&format!("[[rule]]\nkey = '{pattern}'\naction = 'reset'"));
         hits(&plan, &[("PUT", key)]) == ["reset"]
@@ -202,7 +202,7 @@ fn every_rule_counts_all_its_matches_and_the_first_that_fires_wins() {
 }
 
 #[test]
-fn delays_add_up_and_leave_the_rest_to_others() {
+fn delays_add_up_and_combine_with_other_actions() {
     let plan = plan(
         "[[rule]]\naction = 'delay'\ndelay_ms = 3\n\
          [[rule]]\naction = 'reset'\n\
@@ -218,7 +218,7 @@ fn delays_add_up_and_leave_the_rest_to_others() {
 }
 
 #[test]
-fn draws_are_those_of_the_seed_and_of_the_rules_own_matches() {
+fn probability_is_seeded_per_rule() {
     let rule = "[[rule]]\nmethod = 'PUT'\nprobability = 0.5\naction = 'reset'\n";
     let draw = |text: &str, between: &[(&str, &str)]| {
         let plan = plan(text);
@@ -240,7 +240,7 @@ fn draws_are_those_of_the_seed_and_of_the_rules_own_matches() {
 }
 
 #[test]
-fn a_rule_holds_in_its_time_only() {
+fn a_rule_applies_only_in_its_time_window() {
     let requests = [("GET", "a")];
     assert_eq!(hits(&plan("[[rule]]\nafter = 3600\naction = 'reset'"), &requests), ["-"]);
     assert_eq!(hits(&plan("[[rule]]\nuntil = 3600\naction = 'reset'"), &requests), ["reset"]);
@@ -288,7 +288,7 @@ fn every_example_is_a_fault_file() {
 
 /// The page names each action and each of their values.
 #[test]
-fn the_page_says_what_there_is() {
+fn the_docs_list_every_action_and_key() {
     let page = include_str!("../../../../docs/faults.md");
     for name in super::rules::words() {
         assert!(page.contains(&format!("`{name}`")), "docs/faults.md does not speak of `{name}`");

@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn whoever_meets_a_write_or_writes_during_a_read_sleeps_for_the_whole_pause() {
+    async fn a_lock_collision_sleeps_for_the_whole_pause() {
         let (locks, pause) = (KeyLocks::default(), || Duration::from_millis(50));
         for (first, second, waits_ms) in [(false, false, 0), (true, false, 50), (false, true, 50)] {
             let (held, start) = (locks.take("key".into(), first, pause).await, tokio::time::Instant::now());

@@ -290,7 +290,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn requests_are_sorted_by_method_key_and_condition() {
+    fn classifies_requests_by_method_key_and_condition() {
         for (method, uri, condition, operation) in [
             ("GET", "/bucket/q/_delta_log/0.json", None, Operation::Get),
             ("GET", "/bucket/key", Some("if-none-match"), Operation::Get),
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_gives_what_it_says() {
+    fn parses_a_model_file() {
         let model = Model::parse(&file("name = 'mine'\nseed = 7", |_| TIMES.to_owned())).unwrap();
         assert_eq!((model.name(), model.seed()), ("mine", 7));
         assert_eq!(model.operations().len(), OPERATIONS.len());
@@ -362,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_with_a_file_is_said_by_key() {
+    fn errors_name_the_key() {
         let in_list = |times: &str| {
             file("name = 'mine'", |name| if name == "list" { times.to_owned() } else { TIMES.to_owned() })
         };
@@ -408,7 +408,7 @@ mod tests {
     }
 
     #[test]
-    fn a_seed_draws_the_same_times_again_and_another_draws_others() {
+    fn latencies_are_determined_by_the_seed() {
         let draws = |seed: u64| {
             let model = Model::parse(&file(&format!("name = 'mine'\nseed = {seed}"), |_| TIMES.to_owned()));
             let latency_model = LatencyModel::new(model.unwrap());

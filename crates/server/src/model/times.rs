@@ -122,7 +122,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(32))]
 
         #[test]
-        fn what_is_drawn_has_the_percentiles_that_were_given(
+        fn samples_match_the_given_percentiles(
             seed: u64,
             // Eleven doublings stay below what a time may be.
             first_ms in 0.05_f64..20.0,
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_given_percentile_is_met_exactly_and_beyond_the_last_it_goes_on_as_before() {
+    fn hits_given_percentiles_and_extrapolates_the_tail() {
         let given = [("p10_ms", 8.0), ("p50_ms", 10.0), ("p90_ms", 20.0), ("p99_ms", 80.0)];
         let times = Times::try_from(table(&given)).unwrap();
         for (key, ms) in given {
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_body_takes_its_bytes_by_the_bandwidth() {
+    fn transfer_time_follows_the_bandwidth() {
         let mut entries = vec![("p50_ms", 1.0), ("p99_ms", 2.0)];
         assert_eq!(Times::try_from(table(&entries)).unwrap().transfer_ns(1 << 30), 0);
         entries.push((BANDWIDTH, 1e6));

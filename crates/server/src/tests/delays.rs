@@ -25,7 +25,7 @@ async fn with_delay(kind: &str, delay: Duration) -> TestServer {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_requests_of_a_delayed_kind_wait_and_nothing_waits_for_them() {
+async fn a_delay_affects_only_matching_requests() {
     // Nobody waits for ten minutes: what ends at all was not delayed.
     let s = with_delay(COMMIT_PUT, Duration::from_secs(600)).await;
     let moment = Duration::from_millis(300);

@@ -73,7 +73,7 @@ async fn a_reset_comes_before_the_write() {
 
 /// What the client's system sees of it: a reset, not an orderly end.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_reset_is_one_on_the_wire() {
+async fn a_reset_sends_tcp_rst() {
     let s = with_rules("[[rule]]\naction = 'reset'").await;
     let mut stream = TcpStream::connect(s.server.address).await.unwrap();
     stream.write_all(b"GET /bucket/key HTTP/1.1\r\nHost: localhost\r\n\r\n").await.unwrap();
@@ -82,7 +82,7 @@ async fn a_reset_is_one_on_the_wire() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_answer_can_be_lost_though_the_write_is_not() {
+async fn a_write_can_apply_and_lose_its_response() {
     let s = with_rules(
         "[[rule]]\nmethod = 'PUT'\nnth = 1\naction = 'apply-then-reset'\n\
          [[rule]]\nmethod = 'PUT'\nnth = 2\naction = 'apply-then-status'\nstatus = 500",
@@ -169,7 +169,7 @@ async fn a_bandwidth_limit_is_shared_and_holds_both_ways() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stall_of_some_seconds_ends_and_one_for_ever_holds_nothing() {
+async fn a_timed_stall_ends_and_an_endless_one_blocks_nothing_else() {
     let begun = Instant::now();
     let s = with_rules(
         "[[rule]]\nkey = 'a'\nnth = 1\naction = 'stall'\nseconds = 0.3\n\
@@ -213,7 +213,7 @@ async fn a_condition_can_be_ignored() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_racy_condition_holds_only_against_writes_that_are_over() {
+async fn a_racy_condition_sees_only_finished_writes() {
     let s = with_rules("[[rule]]\naction = 'racy-condition'\ndelay_ms = 100").await;
     let create = |key: &str| s.sdk.put_object().bucket(BUCKET).key(key).if_none_match("*").send();
     // On a busy machine, one may be over before the other begins.
@@ -282,7 +282,7 @@ async fn a_key_can_be_hidden_from_its_first_readers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_listing_is_asked_for_by_its_prefix() {
+async fn a_list_rule_matches_the_prefix() {
     let s = with_rules("[[rule]]\nmethod = 'LIST'\nkey = 'a b/*'\naction = 'status'\nstatus = 500").await;
     let list = |prefix: &str| s.sdk.list_objects_v2().bucket(BUCKET).prefix(prefix).send();
     assert_eq!(refusal(&list("a b/c").await.unwrap_err()), (500, "InternalError"));

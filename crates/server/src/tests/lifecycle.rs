@@ -13,9 +13,9 @@ use tokio::net::TcpStream;
 use super::{BUCKET, Config, Server, TestServer, config, on_both_stores, sdk};
 use crate::ServerError;
 
-on_both_stores!(what_it_says_about_itself);
+on_both_stores!(identifies_itself);
 
-async fn what_it_says_about_itself(s: &TestServer) {
+async fn identifies_itself(s: &TestServer) {
     let address = s.server.address;
     assert_ne!(address.port(), 0);
     assert_eq!(s.server.endpoint(), format!("http://127.0.0.1:{}", address.port()));
@@ -104,7 +104,7 @@ async fn a_second_server_on_one_directory_is_refused() {
 }
 
 #[tokio::test]
-async fn what_stands_in_the_way_is_named() {
+async fn startup_errors_name_their_cause() {
     let first = Server::start(config(None)).await.unwrap();
     let taken = Config { listen: first.address, ..config(None) };
     let error = Server::start(taken).await.unwrap_err();

@@ -67,7 +67,7 @@ async fn an_object_that_is_too_large_is_refused() {
 
 /// In pieces with a checksum behind them, as the SDK sends what it does not hold in memory.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn so_is_one_in_signed_pieces() {
+async fn an_oversized_chunked_upload_is_refused() {
     let s = with_limits(small(), false).await;
     let file = tempfile::NamedTempFile::new().unwrap();
     let put = async |size: usize| {
@@ -82,7 +82,7 @@ async fn so_is_one_in_signed_pieces() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_promise_of_too_much_is_refused_before_any_of_it_comes() {
+async fn an_oversized_content_length_is_refused_before_the_body() {
     let s = with_limits(small(), false).await;
     let path = presigned(&s, "PUT").await;
     let mut stream = connect(&s).await;
@@ -112,7 +112,7 @@ async fn a_body_without_an_end_is_cut_short() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_parts_of_an_upload_have_a_most_together() {
+async fn limits_the_total_size_of_parts() {
     let s = with_limits(small(), false).await;
     let upload = s.sdk.create_multipart_upload().bucket(BUCKET).key("key").send().await.unwrap();
     let part = |number: i32, size: usize| {
@@ -131,7 +131,7 @@ async fn the_parts_of_an_upload_have_a_most_together() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn headers_have_a_most() {
+async fn limits_the_size_of_headers() {
     let s = TestServer::in_memory().await;
     let many: String = (0..200).map(|n| format!("X-{n}: 1\r\n")).collect();
     let long = format!("X-Long: {}\r\n", "x".repeat(100_000));
@@ -149,7 +149,7 @@ async fn headers_have_a_most() {
 
 /// The protocol crate would read the whole file of a form before it asks who sent it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_form_that_nobody_signed_uploads_nothing() {
+async fn an_unsigned_form_upload_is_refused() {
     let s = TestServer::in_memory().await;
     let mut stream = connect(&s).await;
     let head = "POST /bucket HTTP/1.1\r\nHost: x\r\nContent-Type: multipart/form-data; boundary=b\r\n\
@@ -186,7 +186,7 @@ async fn a_request_that_stops_halfway_ends_its_connection() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_client_that_takes_nothing_of_its_answer_loses_it() {
+async fn a_client_that_does_not_read_is_disconnected() {
     let s = with_limits(idle_timeout_ms(800), false).await;
     // More than the system's buffers hold.
     let size = 64 * MIB;
@@ -230,7 +230,7 @@ async fn with_memory(mib: u64, on_disk: bool) -> TestServer {
 const FULL: (u16, &str) = (400, "InsufficientStorage");
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn objects_in_memory_have_a_most_together() {
+async fn limits_the_total_size_of_objects_in_memory() {
     let s = with_memory(10, false).await;
     let put = |key: &'static str, size: usize| {
         s.sdk.put_object().bucket(BUCKET).key(key).body(vec![0; size].into()).send()
@@ -251,7 +251,7 @@ async fn objects_in_memory_have_a_most_together() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn objects_in_files_take_no_memory_but_for_their_place_in_the_list() {
+async fn objects_on_disk_count_only_their_index_entry() {
     let s = with_memory(1, true).await;
     for n in 0..4 {
         s.put(&format!("{n}"), vec![0; MIB / 2]).await;
@@ -271,7 +271,7 @@ async fn objects_in_files_take_no_memory_but_for_their_place_in_the_list() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn unfinished_uploads_have_a_most_together() {
+async fn limits_the_total_size_of_unfinished_uploads() {
     for on_disk in [false, true] {
         let s = with_memory(16, on_disk).await;
         let begin = || s.sdk.create_multipart_upload().bucket(BUCKET).key("key").send();
@@ -309,7 +309,7 @@ async fn unfinished_uploads_have_a_most_together() {
 
 /// Bodies that are promised, and begun, are as good as there.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn bodies_on_their_way_count() {
+async fn bodies_in_flight_count_against_the_memory_limit() {
     let s = with_memory(10, false).await;
     let path = presigned(&s, "PUT").await;
     let mut stream = connect(&s).await;

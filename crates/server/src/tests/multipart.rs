@@ -8,7 +8,7 @@ use object_store::{ObjectStoreExt, PutPayload};
 use super::{BUCKET, TestServer, on_both_stores, refusal};
 
 on_both_stores!(
-    parts_become_an_object,
+    completes_a_multipart_upload,
     completion_under_conditions,
     what_is_refused,
     aborted_uploads_are_gone,
@@ -38,7 +38,7 @@ fn complete(
     s.sdk.complete_multipart_upload().bucket(BUCKET).key("key").upload_id(id).multipart_upload(upload)
 }
 
-async fn parts_become_an_object(s: &TestServer) {
+async fn completes_a_multipart_upload(s: &TestServer) {
     let id = begin(s).await;
     let (one, three) = (Bytes::from(vec![1; PART + 3]), Bytes::from("end"));
     // Out of order, one of them twice, and one that is not used.

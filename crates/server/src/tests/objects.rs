@@ -9,7 +9,7 @@ use object_store::{GetRange, ObjectStore};
 use super::{BUCKET, TestServer, on_both_stores, refusal};
 
 on_both_stores!(
-    buckets_come_and_go,
+    creates_and_deletes_buckets,
     objects_of_many_sizes,
     attributes_are_kept,
     ranges,
@@ -22,7 +22,7 @@ on_both_stores!(
     readers_see_whole_objects_while_they_are_replaced,
 );
 
-async fn buckets_come_and_go(s: &TestServer) {
+async fn creates_and_deletes_buckets(s: &TestServer) {
     s.sdk.create_bucket().bucket("another").send().await.unwrap();
     let twice = s.sdk.create_bucket().bucket("another").send().await.unwrap_err();
     assert_eq!(refusal(&twice), (409, "BucketAlreadyOwnedByYou"));

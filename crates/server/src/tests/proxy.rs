@@ -146,7 +146,7 @@ async fn everything_goes_through_a_proxy_unchanged() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_store_behind_still_asks_for_its_key() {
+async fn the_upstream_still_checks_credentials() {
     let s = TestServer::in_memory().await;
     let proxy = proxy(&s.server.endpoint(), None).await;
     let wrong = super::Credentials { access_key: "wrong".to_owned(), secret_key: "wrong".to_owned() };
@@ -155,7 +155,7 @@ async fn the_store_behind_still_asks_for_its_key() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rules_hold_in_front_of_another_store() {
+async fn fault_rules_apply_in_a_proxy() {
     let s = TestServer::in_memory().await;
     let rules = "[[rule]]\nkey = 'lost'\nnth = 1\naction = 'apply-then-reset'\n\
                  [[rule]]\nkey = 'reset'\naction = 'reset'\n\

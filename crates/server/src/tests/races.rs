@@ -120,7 +120,7 @@ fn a_bucket_never_vanishes_with_an_object() {
 
 /// On disk, between a reader's look-up and its opening of the file.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_reader_finds_what_replaced_its_object() {
+async fn a_read_that_races_an_overwrite_gets_the_new_object() {
     for (store, _dir) in stores() {
         put(&store, BUCKET, "key", &Conditions::default()).unwrap();
         let service = Arc::new(Service {

@@ -194,7 +194,7 @@ async fn a_worker_that_dies_while_the_run_waits_gives_up_its_place() {
 }
 
 #[tokio::test(flavor = "local", start_paused = true)]
-async fn a_run_that_never_fills_does_not_count_the_dead() {
+async fn a_join_timeout_does_not_count_dead_workers() {
     let world = World::new();
     let (_alive, dead, leader) = (world.worker("a"), world.worker("b"), world.leader(3, ""));
     wait(10).await;
@@ -203,7 +203,7 @@ async fn a_run_that_never_fills_does_not_count_the_dead() {
 }
 
 #[tokio::test(flavor = "local", start_paused = true)]
-async fn nothing_follows_from_one_404_or_one_listing() {
+async fn tolerates_a_spurious_404_or_an_incomplete_listing() {
     let world = World::new();
     world.is_forgetful.store(true, Relaxed);
     let (workers, leader) = ([world.worker("a"), world.worker("b")], world.leader(2, ""));
@@ -301,7 +301,7 @@ async fn of_two_leaders_one_leads() {
 }
 
 #[tokio::test(flavor = "local", start_paused = true)]
-async fn a_run_that_never_fills_says_who_came() {
+async fn a_join_timeout_lists_the_workers_that_joined() {
     let world = World::new();
     says(&world.worker("early").ends_within(301).await, "got no leader within 300 s");
     let (a, gone, leader) = (world.worker("a"), world.worker("gone"), world.leader(3, ""));
@@ -333,7 +333,7 @@ async fn a_worker_without_kafka_is_named_before_the_first_rate() {
 }
 
 #[tokio::test(flavor = "local", start_paused = true)]
-async fn a_run_waits_for_both_sides_and_sends_the_surplus_away() {
+async fn waits_for_both_roles_and_dismisses_surplus_workers() {
     let world = World::new();
     let producer = |name| world.worker_with(hello(name, Some(Side::Producer)), 0);
     let (replaced, surplus, leader) = (producer("a"), producer("b"), world.leader(2, "--producers 2"));
