@@ -28,6 +28,7 @@ step "$python" scripts/code_cost.py --batches 40
 step scripts/wheel.sh target/wheels
 step env S3MQ_KILLS=50 S3MQ_SEED="$seed" scripts/test-python.sh target/wheels/*.whl -k killed
 step scripts/semver.sh
+step env RUSTC_WORKSPACE_WRAPPER= cargo test --release -p s3mq --lib five_hundred_workers -- --ignored
 step cargo build --release --features kafka
 step scripts/with-kafka.sh --brokers 3 "$python" scripts/kafka_soak.py killed frozen
 step scripts/with-kafka.sh "$python" scripts/kafka_soak.py distant quota strict

@@ -424,12 +424,19 @@ async fn bench_of(workers: usize) -> (Duration, u64) {
 }
 
 #[tokio::test(flavor = "local", start_paused = true)]
+async fn twenty_workers_start_in_time() {
+    assert!(bench_of(20).await.0 <= Duration::from_secs(10));
+}
+
+#[tokio::test(flavor = "local", start_paused = true)]
+#[ignore = "slow: scripts/soak.sh runs it"]
 async fn five_hundred_workers_start_in_time_and_need_little() {
     // In a process of its own, so that the memory is this test's.
     const ALONE: &str = "S3MQ_TEST_ALONE";
     if std::env::var_os(ALONE).is_none() {
         let mut test = std::process::Command::new(std::env::current_exe().unwrap());
-        let output = test.args(["five_hundred_workers", "--nocapture"]).env(ALONE, "1").output().unwrap();
+        let output =
+            test.args(["five_hundred_workers", "--ignored", "--nocapture"]).env(ALONE, "1").output().unwrap();
         let said = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success() && said.contains("500 workers:"), "{said}");
         return println!("{said}");
