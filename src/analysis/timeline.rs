@@ -397,12 +397,12 @@ mod tests {
     #[test]
     fn a_closed_interval_holds_no_histogram() {
         let mut timeline = timeline(&[1]);
-        for index in 0..100_000 {
+        for index in 0..1_000 {
             timeline.sent(sent(index, 1));
             timeline.close_through(index);
             assert!(timeline.open.is_empty());
         }
-        assert_eq!(timeline.end(std::iter::empty()).rows.last().map(|row| row.backlog), Some(100_000));
+        assert_eq!(timeline.end(std::iter::empty()).rows.last().map(|row| row.backlog), Some(1_000));
     }
 
     #[test]

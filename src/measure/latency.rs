@@ -198,6 +198,9 @@ mod tests {
     }
 
     proptest! {
+        // Each case fills and scans histograms of tens of thousands of buckets.
+        #![proptest_config(ProptestConfig::with_cases(32))]
+
         #[test]
         fn percentiles_are_nearest_rank_within_a_thousandth(
             values in proptest::collection::vec(0u64..200_000_000, 1..400),

@@ -5,13 +5,13 @@ use std::os::unix::fs::symlink;
 
 use crate::harness::s3mq;
 
-const BENCH: &str = "bench --range-start 200 --range-end 400 --range-step 200 --seconds-to-stream 1 --quiet";
+const BENCH: &str = "bench --range-start 200 --range-step 200 --seconds-to-stream 1 --quiet";
 
 /// The same histograms twice would be a lie, and the sum of unlike runs would be neither's. What the runs were, the logs
 /// say themselves.
 #[test]
 fn logs_that_do_not_go_together_are_refused() {
-    let bench = s3mq(&format!("{BENCH} --autocommit-duration-ms 50")).run();
+    let bench = s3mq(&format!("{BENCH} --range-end 400 --autocommit-duration-ms 50")).run();
     bench.exits(0);
     let merge = |logs: &str| s3mq(&format!("merge {logs}")).in_directory_of(&bench).run();
     let (one, two) = ("benchmark-results/200.hlog", "benchmark-results/400.hlog");
@@ -23,13 +23,16 @@ fn logs_that_do_not_go_together_are_refused() {
         merge(&format!("{one} {two} {again}")).exits(2).complains(&[one, again, "the same log"]);
     }
 
-    for (options, named) in [
+    let unlike = [
         ("--autocommit-duration-ms 50 --message-size 100", "message_bytes"),
         ("--autocommit-duration-ms 40", "autocommit_duration_ms"),
         ("--autocommit-duration-ms 50 --store-model minio-lan", "store_server"),
         ("--autocommit-duration-ms 50 --poll fixed", "poll"),
-    ] {
-        let other = s3mq(&format!("{BENCH} {options}")).run();
+    ];
+    let others =
+        unlike.map(|(options, named)| (s3mq(&format!("{BENCH} --range-end 200 {options}")).spawn(), named));
+    for (other, named) in others {
+        let other = other.finish();
         other.exits(0);
         fs::copy(other.path("benchmark-results/200.hlog"), bench.path("other.hlog")).unwrap();
         merge(&format!("{one} other.hlog")).exits(2).complains(&["200.hlog", "other.hlog", named]);

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-const STEP: Duration = Duration::from_millis(1);
 /// How often the sockets are served in a step. That is enough for a small request on a new connection, and its answer.
 const TURNS: usize = 6;
 /// How long a turn waits for busy threads, which may be waiting for a socket.
@@ -20,6 +19,11 @@ const MAX_WAITS: usize = 300_000;
 
 /// Runs `work` on a runtime of its own.
 pub(super) fn run<T>(work: impl Future<Output = T>) -> T {
+    run_in_steps(Duration::from_millis(1), work)
+}
+
+/// Longer steps are as many times cheaper, for minutes in which little happens.
+pub(super) fn run_in_steps<T>(step: Duration, work: impl Future<Output = T>) -> T {
     let (threads, follow) = (Arc::new(Threads::default()), Arc::new(s3mq_clock::follow_tokio()));
     let [spawned, started, stopped] = [(); 3].map(|()| threads.clone());
     follow();
@@ -41,7 +45,7 @@ pub(super) fn run<T>(work: impl Future<Output = T>) -> T {
         .on_thread_stop(move || stopped.change(|state| state.busy -= 1))
         .build()
         .unwrap();
-    let mut steps = runtime.spawn(threads.step());
+    let mut steps = runtime.spawn(threads.step(step));
     let done = runtime.block_on(async {
         tokio::select! {
             done = Box::pin(work) => Some(done),
@@ -86,9 +90,9 @@ impl Threads {
     }
 
     /// Moves the clock on, until it is stuck.
-    async fn step(self: Arc<Self>) {
+    async fn step(self: Arc<Self>, step: Duration) {
         while self.settle().await {
-            tokio::time::advance(STEP).await;
+            tokio::time::advance(step).await;
             self.change(|State { busy, sleeping, .. }| {
                 for (_, wake) in sleeping.extract_if(.., |(until, _)| *until <= Instant::now()) {
                     *busy += 1;

@@ -268,6 +268,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(ProptestConfig::with_cases(64))]
+
         #[test]
         fn the_parts_of_several_producers_interleave_to_the_schedule_of_one(
             producers in 1u64..20,

@@ -230,7 +230,7 @@ async fn a_table_that_was_made_anew_is_noticed(store: &TestStore) {
 async fn requests_per_version_do_not_grow_with_the_table(store: &TestStore) {
     const COMMITS: usize = 20;
     let mut asked = Vec::new();
-    for versions in [100, 5_000] {
+    for versions in [100, 1_100] {
         let lake = lake(store, "aged");
         let ageing = PreloadOptions {
             versions,

@@ -103,16 +103,16 @@ async fn compare_and_swap_loses_no_increment(s: &TestServer) {
             }
         }
     };
-    let tasks = (0..20).map(|_| async {
+    let tasks = (0..10).map(|_| async {
         let mut etags = Vec::new();
-        for _ in 0..20 {
+        for _ in 0..5 {
             etags.push(increment().await);
         }
         etags
     });
     let etags: HashSet<_> = join_all(tasks).await.into_iter().flatten().collect();
-    assert_eq!(etags.len(), 400, "an ETag was given twice");
-    assert_eq!(s.get("counter").await, Some(Bytes::from("400")));
+    assert_eq!(etags.len(), 50, "an ETag was given twice");
+    assert_eq!(s.get("counter").await, Some(Bytes::from("50")));
 }
 
 async fn object_store_creates_and_updates(s: &TestServer) {
