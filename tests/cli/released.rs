@@ -1,5 +1,6 @@
 //! What releases wrote and offered keeps working (docs/compatibility.md). The files are in `tests/released`.
 
+use std::collections::HashSet;
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
@@ -88,9 +89,10 @@ fn released_flags_parse() {
         })
     };
     assert!(!is_known("bench --nothing") && !is_known("nothing --rate"));
+    let mut checked = HashSet::new();
     for release in RELEASES {
         for line in fs::read_to_string(released(release, "flags.txt")).unwrap().lines() {
-            assert!(is_known(line), "{release}: {line}");
+            assert!(!checked.insert(line.to_owned()) || is_known(line), "{release}: {line}");
         }
     }
 }
