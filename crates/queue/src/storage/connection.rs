@@ -13,6 +13,7 @@ use super::purpose::{Purpose, Target};
 use super::requests::{RequestBreakdown, RequestRow};
 use super::store_clock::{LastDate, OffsetBounds};
 use super::uploads::calls_kms;
+use super::window::Window;
 
 /// Shared by the clients and the clones of one [`super::Store`].
 #[derive(Debug, Default)]
@@ -38,6 +39,7 @@ pub(super) struct ConnectionState {
     /// Notified of each write that was refused for lack of room.
     pub(super) full: tokio::sync::watch::Sender<()>,
     pub(super) hedging: Hedging,
+    pub(super) window: Window,
     /// Why the store refused to send notifications.
     pub(super) notifications_refused: OnceLock<Refusal>,
     /// Whether the store was asked for notifications.

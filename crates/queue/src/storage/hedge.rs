@@ -13,7 +13,6 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::Store;
-use super::retry::window::Window;
 
 /// Bodies up to each of these sizes are compared with each other. Larger ones aren't hedged: their time is bandwidth, which
 /// a second transfer would only share.
@@ -82,7 +81,6 @@ pub(super) struct Hedging {
     failed_at: Mutex<Option<Instant>>,
     /// Each PUT that lost and is still on its way holds a receiver.
     losing_puts: watch::Sender<()>,
-    pub(super) window: Window,
 }
 
 impl Hedging {

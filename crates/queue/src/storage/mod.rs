@@ -30,6 +30,7 @@ mod round_trips;
 mod store_clock;
 mod uploads;
 mod variables;
+mod window;
 mod xml;
 
 use std::future::Future;

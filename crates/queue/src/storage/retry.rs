@@ -5,7 +5,6 @@
 
 mod absence;
 mod listing;
-pub(super) mod window;
 
 use std::cell::Cell;
 use std::error::Error;
@@ -168,7 +167,7 @@ impl RetryingStore {
                 let (result, outcome) = noting(attempt()).await;
                 // Behind a proxy, a 503 may have no code.
                 if method == "GET" && (outcome.is_throttled() || outcome.status == Some(503)) {
-                    self.state.hedging.window.throttled(sent);
+                    self.state.window.throttled(sent);
                 }
                 let Err(error) = result else { return Some(result) };
                 let is_retryable = is_retryable(method, &error, &outcome)

@@ -81,3 +81,25 @@ fn imports_point_downwards() {
     }
     assert!(checked > 100, "only {checked} imports were found");
 }
+
+#[test]
+fn the_files_of_storage_import_in_no_circle() {
+    let storage = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/storage");
+    let mut left = Vec::new();
+    for file in files(storage.clone()) {
+        let path = file.strip_prefix(&storage).unwrap().with_extension("");
+        let modules: Vec<_> =
+            path.iter().map(|name| name.to_str().unwrap()).filter(|name| *name != "mod").collect();
+        if !modules.is_empty() && !modules.contains(&"tests") {
+            let source = fs::read_to_string(&file).unwrap().replace("crate::storage::", "crate::");
+            let others = imports(&source, modules.len()).into_iter().filter(|name| name != modules[0]);
+            left.extend(others.map(|name| (modules[0].to_owned(), name)));
+        }
+    }
+    assert!(left.len() > 30, "{left:?}");
+    // An import of a file that imports nothing is part of no circle.
+    while let Some(at) = left.iter().position(|(_, to)| left.iter().all(|(from, _)| from != to)) {
+        left.swap_remove(at);
+    }
+    assert_eq!(left, []);
+}

@@ -14,7 +14,7 @@ const MAX_IN_FLIGHT: usize = 256;
 const MIN_IN_FLIGHT: usize = 2;
 
 #[derive(Debug)]
-pub(in crate::storage) struct Window {
+pub(super) struct Window {
     permits: Semaphore,
     max: usize,
     state: Mutex<State>,
@@ -76,12 +76,12 @@ impl Store {
     /// Runs one of many GETs when there is room for it. It keeps its place while it is retried. Poll it without pauses, as
     /// a task does: others wait for it.
     pub(crate) async fn in_window<T>(&self, request: impl Future<Output = T>) -> T {
-        self.state.hedging.window.run(request).await
+        self.state.window.run(request).await
     }
 
     /// The most GETs that [`Store::in_window`] runs at once.
     pub(crate) fn max_window(&self) -> usize {
-        self.state.hedging.window.max
+        self.state.window.max
     }
 }
 
