@@ -184,7 +184,7 @@ fn what_could_not_be_written_is_not_acknowledged() {
 #[test]
 fn a_lease_that_is_too_short_is_refused() {
     let refused = receive(&Store::start(), "--subscription s --lease-seconds 0.001").run();
-    refused.exits(2).complains(&["--lease-seconds", "at least 100ms"]);
+    refused.refuses(&["--lease-seconds", "at least 100ms"]);
 }
 
 #[test]
