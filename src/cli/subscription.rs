@@ -11,7 +11,8 @@ use crate::system::signals;
 use crate::transport::delta::{connect_store, resolve_start};
 use s3mq_queue::storage::LakePath;
 use s3mq_queue::{
-    Lake, StartAt, SubscriptionName, delete_subscription, list_subscriptions, seek_subscription,
+    Lake, Position, Queue, StartAt, SubscriptionName, delete_subscription, list_subscriptions,
+    seek_subscription,
 };
 
 /// List, move or delete the subscriptions of a table
@@ -29,10 +30,10 @@ pub(super) struct Args {
     #[arg(long, value_name = "NAME", required_if_eq_any([("action", "delete"), ("action", "seek")]))]
     subscription: Option<SubscriptionName>,
 
-    /// The cursor's new position: `earliest`, `latest`, a version, a time such as 2026-12-24T08:00:00Z, a date, or an age
-    /// such as 2h
-    #[arg(long, value_name = "WHERE", required_if_eq("action", "seek"))]
-    to: Option<StartAt>,
+    /// The cursor's new position: `earliest`, `latest`, a version, a time such as 2026-12-24T08:00:00Z, a date, an age
+    /// such as 2h, or a message as VERSION/FILE/MESSAGE
+    #[arg(long, value_name = "WHERE", value_parser = parse_target, required_if_eq("action", "seek"))]
+    to: Option<Target>,
 
     #[command(flatten)]
     storage: StorageArgs,
@@ -48,6 +49,29 @@ enum Action {
     Seek,
 }
 
+#[derive(Clone, Copy, Debug)]
+enum Target {
+    Start(StartAt),
+    Position(Position),
+}
+
+/// A position is written as `s3mq stats` prints it.
+fn parse_target(text: &str) -> Result<Target, String> {
+    let position = |version: &str, file: &str, message: &str| {
+        Some(Position {
+            version: version.parse().ok()?,
+            file: file.parse().ok()?,
+            message: message.parse().ok()?,
+        })
+    };
+    match text.trim().split('/').collect::<Vec<_>>()[..] {
+        [version, file, message] => position(version, file, message)
+            .map(Target::Position)
+            .ok_or_else(|| "a position is three numbers, such as 17/0/3".to_owned()),
+        _ => text.parse().map(Target::Start).map_err(|error| error.to_string()),
+    }
+}
+
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let stop = signals::watch(false)?;
     stop.run_until_cancelled(act(args)).await.unwrap_or_else(|| Err(interrupted()))
@@ -61,10 +85,17 @@ async fn act(args: Args) -> Result<Exit, Failure> {
             delete_subscription(&lake, &name).await?;
             say(&format!("deleted the subscription `{name}`"));
         }
-        (Action::Seek, Some(name), Some(start)) => {
+        (Action::Seek, Some(name), Some(Target::Start(start))) => {
             let lake = lake.bound();
             let position = seek_subscription(&lake, &name, resolve_start(start, &lake, None).await?).await?;
             say(&format!("the subscription `{name}` goes on with version {}", position.version));
+        }
+        (Action::Seek, Some(name), Some(Target::Position(to))) => {
+            let Position { version, file, message } =
+                Queue::of_checked(lake).seek_position(&name.to_string(), to).await?;
+            say(&format!(
+                "the subscription `{name}` goes on with message {message} of file {file} of version {version}"
+            ));
         }
         _ => list_subscriptions(&lake).await?.iter().for_each(|name| say(&name.to_string())),
     }

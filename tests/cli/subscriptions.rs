@@ -74,6 +74,9 @@ fn a_subscription_is_listed_moved_and_deleted() {
     assert_eq!(subscription("list").stdout, "billing\n");
     subscription("seek --subscription billing --to earliest").exits(0);
     assert_eq!(stats(&store, "table")["backlog"], 10);
+    subscription("seek --subscription billing --to 1/0/1").exits(0);
+    assert_eq!(stats(&store, "table")["backlog"], 9);
+    subscription("seek --subscription billing --to 1/0/11").exits(1).complains(&["no message 11"]);
     let table = store.s3mq("stats --lake-path table").run();
     table.exits(0).check(table.stdout.contains("billing") && table.stdout.contains("exclusive"), "the table");
     subscription("delete --subscription billing").exits(0);

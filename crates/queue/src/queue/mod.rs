@@ -32,7 +32,9 @@ use crate::error::{CoreError, ErrorKind};
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
 use crate::storage::{Needs, Requests, StoreError, check_store};
-use crate::subscription::{delete_subscription, list_subscriptions, seek_subscription, subscription_stats};
+use crate::subscription::{
+    delete_subscription, list_subscriptions, seek_position, seek_subscription, subscription_stats,
+};
 
 /// A queue: the place of one table. Cheap to clone; clones share their connections. It needs a tokio runtime.
 #[derive(Clone, Debug)]
@@ -114,6 +116,11 @@ impl Queue {
         let (name, lake) = (name_of(subscription)?, self.lake.bound());
         let start = resolve(to, &lake).await?;
         Ok(seek_subscription(&lake, &name, start).await?)
+    }
+
+    /// Like [`seek`](Self::seek), to a [`Message::position`]: that message comes next.
+    pub async fn seek_position(&self, subscription: &str, to: Position) -> Result<Position, Error> {
+        Ok(seek_position(&self.lake, &name_of(subscription)?, to).await?)
     }
 
     /// Deletes a subscription that has no consumer.

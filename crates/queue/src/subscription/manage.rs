@@ -16,6 +16,7 @@ use crate::error::CoreError;
 use crate::lease::Watch;
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
+use crate::table::live_files::live_files;
 
 /// How often it is checked whether members renew their leases.
 const MEMBERS_POLL: Duration = Duration::from_millis(100);
@@ -26,34 +27,73 @@ pub(crate) fn seek_subscription<'a>(
     name: &'a SubscriptionName,
     start: Start,
 ) -> BoxFuture<'a, Result<Position, CoreError>> {
-    Box::pin(async move {
-        let lake = &lake.bound();
-        // Opening the table at a version that doesn't exist yet would wait for it.
-        let (wanted, start) = match start {
-            Start::Version(version) => (Some(version), Start::Latest),
-            start => (None, start),
-        };
-        let opened = Consumer::open(lake, ConsumerOptions { start, ..ConsumerOptions::default() }).await?;
-        let next = opened.latest().map_or(0, |latest| latest + 1);
-        let first = wanted.map_or(opened.first_position(), Position::of_version);
-        drop(opened);
-        let version = first.version;
-        let outside = |detail| CoreError::OutsideLog { action: "seek in", place: lake.describe(), detail };
-        if version > next {
-            let problem = format!("version {version} isn't there yet, the next one will be {next}");
-            return Err(outside(problem));
+    match start {
+        Start::Version(version) => seek_position(lake, name, Position::of_version(version)),
+        start => Box::pin(seek(lake, name, start, None)),
+    }
+}
+
+/// The same, to the place of a message or one between messages.
+pub(crate) fn seek_position<'a>(
+    lake: &'a Lake,
+    name: &'a SubscriptionName,
+    position: Position,
+) -> BoxFuture<'a, Result<Position, CoreError>> {
+    // Opening the table at a version that doesn't exist yet would wait for it.
+    Box::pin(seek(lake, name, Start::Latest, Some(position)))
+}
+
+async fn seek(
+    lake: &Lake,
+    name: &SubscriptionName,
+    start: Start,
+    wanted: Option<Position>,
+) -> Result<Position, CoreError> {
+    let lake = &lake.bound();
+    let opened = Consumer::open(lake, ConsumerOptions { start, ..ConsumerOptions::default() }).await?;
+    let next = opened.latest().map_or(0, |latest| latest + 1);
+    let first = wanted.unwrap_or(opened.first_position());
+    drop(opened);
+    let version = first.version;
+    let is_within_version = wanted.is_some_and(|wanted| wanted != Position::of_version(version));
+    let outside = |detail| CoreError::OutsideLog { action: "seek in", place: lake.describe(), detail };
+    if version > next || (version == next && is_within_version) {
+        let problem = format!("version {version} isn't there yet, the next one will be {next}");
+        return Err(outside(problem));
+    }
+    let oldest = lake.oldest_version().await?.unwrap_or(0);
+    if version < oldest {
+        let problem = format!("version {version} is gone, the oldest that is left is {oldest}");
+        return Err(outside(problem));
+    }
+    if is_within_version && !is_in_its_version(lake, first).await? {
+        let Position { file, message, .. } = first;
+        return Err(outside(format!(
+            "version {version} has no message {message} in file {file}; give a position of this table"
+        )));
+    }
+    let (before, ..) = read(lake, name).await?;
+    let generation = before.slots.values().map(|slot| slot.generation).max().unwrap_or(0) + 1;
+    let mut state = State::beginning_at(before.subscription_type, first).in_table(lake);
+    state.slots.values_mut().for_each(|slot| slot.generation = generation);
+    replace(lake, name, &before, state).await?;
+    Ok(first)
+}
+
+/// Whether this is the place of a message, or just after the last message of a file or the last file, as a cursor may be.
+async fn is_in_its_version(lake: &Lake, position: Position) -> Result<bool, CoreError> {
+    let Position { version, file, message } = position;
+    let (first, files) = match position.is_in_snapshot() {
+        true => (Position::of_snapshot(version).file, live_files(lake, version).await?),
+        false => {
+            (0, lake.read_backlog_entry(version).await?.parse()?.map(|entry| entry.adds).unwrap_or_default())
         }
-        let oldest = lake.oldest_version().await?.unwrap_or(0);
-        if version < oldest {
-            let problem = format!("version {version} is gone, the oldest that is left is {oldest}");
-            return Err(outside(problem));
-        }
-        let (before, ..) = read(lake, name).await?;
-        let generation = before.slots.values().map(|slot| slot.generation).max().unwrap_or(0) + 1;
-        let mut state = State::beginning_at(before.subscription_type, first).in_table(lake);
-        state.slots.values_mut().for_each(|slot| slot.generation = generation);
-        replace(lake, name, &before, state).await?;
-        Ok(first)
+    };
+    let index = (file - first) as usize;
+    Ok(match files.get(index) {
+        // A larger number doesn't fit into an offset.
+        Some(add) => message <= add.rows.unwrap_or(u64::MAX) && Position::of(position.offset()) == position,
+        None => index == files.len() && message == 0,
     })
 }
 

@@ -48,7 +48,7 @@ pub(crate) use consumer::Subscription;
 pub(crate) use directory::list_subscriptions;
 pub(super) use directory::{mark_delete_positions, slowest_subscription};
 pub use handle::{Activity, SubscriptionHandle, WaitReason};
-pub(crate) use manage::{delete_subscription, seek_subscription};
+pub(crate) use manage::{delete_subscription, seek_position, seek_subscription};
 pub use messages::Messages;
 pub(crate) use receivers::{Dispatcher, Receiver};
 pub use stats::SubscriptionStats;
