@@ -1,6 +1,7 @@
 //! Consumers: they follow the log, and fetch and decode the data files that it adds.
 
 pub(crate) mod consumer;
+pub(crate) mod dead_letter;
 pub(crate) mod discovery;
 mod fetch;
 mod history;

@@ -7,6 +7,7 @@ use std::time::SystemTime;
 use arrow_array::Array;
 use tokio::sync::OwnedSemaphorePermit;
 
+use super::dead_letter::DeadLetter;
 use super::inflight::InFlight;
 use super::position::Position;
 use super::start_at::system_time;
@@ -117,6 +118,14 @@ impl ReceivedBatch {
             None => message as u64,
         };
         self.position.skip(number)
+    }
+
+    /// What a message says about itself if it is a dead letter.
+    pub(crate) fn dead_letter(&self, message: usize) -> Option<DeadLetter> {
+        // All chunks have the same columns, and this saves other tables the search.
+        self.chunks.0.first()?.1.dead_letter.as_ref()?;
+        let (chunk, rows) = self.part(message..message + 1).chunks().next()?;
+        DeadLetter::from_row(chunk.dead_letter.as_deref()?, rows.start)
     }
 
     /// Some of the messages, given by their indexes in this batch.

@@ -17,6 +17,16 @@ pub(crate) const DUE_US: &str = "due_us";
 /// Pathway's change column: rows below 0 are retractions.
 pub(crate) const DIFF: &str = "diff";
 
+/// What a table of dead letters says about each message: the names and types of these columns.
+pub(crate) const DEAD_LETTER: [(&str, &str); 6] = [
+    ("subscription", "string"),
+    ("origin_version", "long"),
+    ("origin_file", "integer"),
+    ("origin_message", "long"),
+    ("deliveries", "integer"),
+    ("reason", "string"),
+];
+
 /// A column that a table has if it was created with it. Messages without a value for it may be sent there too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "clap", derive(clap::ValueEnum))]
@@ -46,6 +56,8 @@ pub(crate) struct Layout {
     pub key: Option<Physical>,
     pub due_us: Option<Physical>,
     pub diff: Option<Physical>,
+    /// Whether it has the columns of [`DEAD_LETTER`].
+    pub has_dead_letters: bool,
 }
 
 impl Layout {
@@ -56,6 +68,7 @@ impl Layout {
         key: Some(Physical::named(KEY)),
         due_us: Some(Physical::named(DUE_US)),
         diff: None,
+        has_dead_letters: false,
     };
 }
 

@@ -20,7 +20,7 @@ pub(crate) use self::decode::{Chunk, Decoded, Decoder};
 pub(crate) use self::encode::encode;
 pub use self::encode::{DataCompression, DataEncoding, DataFormat};
 pub(crate) use self::merge::merge;
-use super::columns::{Layout, Physical};
+use super::columns::{DEAD_LETTER, Layout, Physical};
 use super::stamps::parse_runs;
 
 /// The key in the footer's metadata for the size of the messages in bytes, written if their encoding doesn't tell it.
@@ -140,6 +140,7 @@ struct Found {
     key: Option<usize>,
     due_us: Option<usize>,
     diff: Option<usize>,
+    dead_letter: [Option<usize>; DEAD_LETTER.len()],
 }
 
 impl Found {
@@ -157,11 +158,13 @@ impl Found {
             key: typed(&layout.key, DataType::Utf8),
             due_us: typed(&layout.due_us, DataType::Int64),
             diff: find(&layout.diff),
+            dead_letter: DEAD_LETTER
+                .map(|(name, _)| find(&layout.has_dead_letters.then(|| Physical::named(name)))),
         }
     }
 
     fn all(self) -> impl Iterator<Item = usize> {
-        [self.data, self.seq, self.key, self.due_us, self.diff].into_iter().flatten()
+        [self.data, self.seq, self.key, self.due_us, self.diff].into_iter().chain(self.dead_letter).flatten()
     }
 
     fn mask(self, footer: &ArrowReaderMetadata) -> ProjectionMask {

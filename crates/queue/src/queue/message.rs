@@ -6,6 +6,7 @@ use std::time::SystemTime;
 use std::{fmt, vec};
 
 use super::{Error, Receipt};
+use crate::consume::dead_letter::DeadLetter;
 use crate::consume::position::Position;
 use crate::consume::received::{BatchPart, ReceivedBatch};
 use crate::subscription::{Messages, SubscriptionHandle};
@@ -22,6 +23,7 @@ pub struct Message {
     commit_time: Option<SystemTime>,
     redeliveries: u32,
     generation: u64,
+    dead_letter: Option<Box<DeadLetter>>,
     receipt: Receipt,
 }
 
@@ -56,6 +58,11 @@ impl Message {
     /// same message, the one with the lower generation has lost it.
     pub fn generation(&self) -> u64 {
         self.generation
+    }
+
+    /// For a message of [`Queue::dead_letters`](super::Queue::dead_letters): whose it was, and why it is there.
+    pub fn dead_letter(&self) -> Option<&DeadLetter> {
+        self.dead_letter.as_deref()
     }
 
     /// Acknowledges it. That is durable after the subscription's next `ack_interval`, `flush` or `close`; after a crash
@@ -228,6 +235,7 @@ impl MessageBatch {
             commit_time: part.batch.commit_time(),
             redeliveries: self.redeliveries(),
             generation: self.generation(),
+            dead_letter: part.batch.dead_letter(index).map(Box::new),
             receipt: Receipt::none(),
         }
     }

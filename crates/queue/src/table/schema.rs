@@ -4,7 +4,7 @@
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use crate::data::columns::{DATA, DIFF, DUE_US, KEY, Layout, Physical, SEQ, position_of};
+use crate::data::columns::{DATA, DEAD_LETTER, DIFF, DUE_US, KEY, Layout, Physical, SEQ, position_of};
 use crate::log::entry::{Metadata, Protocol, yes};
 
 #[derive(Deserialize)]
@@ -78,5 +78,14 @@ pub(crate) fn layout(protocol: &Protocol, metadata: &Metadata) -> Result<Layout,
     };
     let column = |name| schema.field(name).map(physical).transpose();
     let diff = schema.pathway_diff().map(physical).transpose()?;
-    Ok(Layout { data: column(DATA)?, seq: column(SEQ)?, key: column(KEY)?, due_us: column(DUE_US)?, diff })
+    let has_dead_letters =
+        DEAD_LETTER.iter().all(|(name, data_type)| schema.type_of(name) == Some(data_type));
+    Ok(Layout {
+        data: column(DATA)?,
+        seq: column(SEQ)?,
+        key: column(KEY)?,
+        due_us: column(DUE_US)?,
+        diff,
+        has_dead_letters,
+    })
 }

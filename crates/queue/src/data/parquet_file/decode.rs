@@ -1,11 +1,13 @@
 //! Decodes the rows of a data file within a bound of memory.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
 use arrow_array::{
-    Array, ArrayRef, BinaryArray, BooleanArray, Int64Array, RecordBatch, StringArray, UInt32Array,
+    Array, ArrayRef, BinaryArray, BooleanArray, Int64Array, RecordBatch, StringArray, StructArray,
+    UInt32Array,
 };
 use arrow_cast::cast;
 use arrow_schema::{ArrowError, DataType};
@@ -18,6 +20,7 @@ use parquet::arrow::arrow_reader::{
 };
 
 use super::{Found, Opened, expect_rows, guard, unless_panicking};
+use crate::data::columns::DEAD_LETTER;
 
 /// Consecutive rows of a data file: all of them, or as many as the memory bound allows.
 #[derive(Debug, Default)]
@@ -41,6 +44,8 @@ pub(crate) struct Chunk {
     pub key: Option<StringArray>,
     pub seq: Option<Int64Array>,
     pub due_us: Option<Int64Array>,
+    /// A struct of the columns [`DEAD_LETTER`].
+    pub dead_letter: Option<ArrayRef>,
 }
 
 /// The most rows in a chunk. The column of this many 17-byte messages is about two megabytes.
@@ -172,8 +177,17 @@ impl Decoded {
         let data = column(found.data).ok_or("it has no column `data`")?;
         let numbers = |index| column(index)?.as_primitive_opt::<Int64Type>().cloned();
         let key = column(found.key).and_then(|keys| keys.as_string_opt().cloned());
-        let mut chunk =
-            Chunk { data: as_binary(data)?, key, seq: numbers(found.seq), due_us: numbers(found.due_us) };
+        let named = |(index, (name, _))| Some((name, column(index)?.clone()));
+        let dead_letter: Option<Vec<_>> = found.dead_letter.into_iter().zip(DEAD_LETTER).map(named).collect();
+        let dead_letter =
+            dead_letter.and_then(|columns| Some(Arc::new(StructArray::try_from(columns).ok()?) as ArrayRef));
+        let mut chunk = Chunk {
+            data: as_binary(data)?,
+            key,
+            seq: numbers(found.seq),
+            due_us: numbers(found.due_us),
+            dead_letter,
+        };
         if let Some(diff) = column(found.diff) {
             let additions = is_addition(diff)?;
             self.retractions += additions.false_count() as u64;
@@ -213,7 +227,8 @@ impl Chunk {
         };
         let data = select(&self.data)?.as_binary().clone();
         let key = self.key.as_ref().map(|key| select(key)).transpose()?.map(|key| key.as_string().clone());
-        Ok(Self { data, key, seq: numbers(&self.seq)?, due_us: numbers(&self.due_us)? })
+        let dead_letter = self.dead_letter.as_deref().map(select).transpose()?;
+        Ok(Self { data, key, seq: numbers(&self.seq)?, due_us: numbers(&self.due_us)?, dead_letter })
     }
 }
 

@@ -114,7 +114,7 @@ fn without_checksum(file: &[u8]) -> Bytes {
 fn with_any_bit_flipped_the_messages_are_right_or_the_file_is_refused() {
     let read = |file: Vec<u8>| -> Result<Vec<_>, String> {
         let chunks = decode(file.into(), Some(2))?.chunks.into_iter();
-        Ok(chunks.map(|Chunk { data, key, seq, due_us }| (data, key, seq, due_us)).collect())
+        Ok(chunks.map(|Chunk { data, key, seq, due_us, .. }| (data, key, seq, due_us)).collect())
     };
     let mut batch = Batch::default();
     // The second key looks like the checksum's own, and the footer has it among the statistics.
