@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 use std::{fmt, vec};
 
 use super::{Error, Receipt};
@@ -66,7 +66,7 @@ impl Message {
     }
 
     /// Acknowledges it. That is durable after the subscription's next `ack_interval`, `flush` or `close`; after a crash
-    /// before that, it is delivered again. Only the first `ack` or `nack` counts, and none without a subscription.
+    /// before that, it is delivered again. Only the first `ack`, `nack` or `bury` counts, and none without a subscription.
     pub fn ack(&self) {
         self.receipt.ack();
     }
@@ -74,6 +74,18 @@ impl Message {
     /// Refuses it: it is delivered again after the subscription's `nack_delay`, or to the next consumer.
     pub fn nack(&self) {
         self.receipt.nack();
+    }
+
+    /// Refuses it for this time, which only this consumer knows. Later messages of its key wait, as with
+    /// [`max_backoff`](super::SubscriptionBuilder::max_backoff).
+    pub fn nack_after(&self, delay: Duration) {
+        self.receipt.nack_after(delay);
+    }
+
+    /// Moves it to [`Queue::dead_letters`](super::Queue::dead_letters) with the first 16 KiB of `reason`, and then
+    /// acknowledges it. That is done in the background, and durable after the subscription's next `flush` or `close`.
+    pub fn bury(&self, reason: &str) {
+        self.receipt.bury(reason);
     }
 
     /// Its receipt, which says whether it is still to be acknowledged.
@@ -179,6 +191,21 @@ impl MessageBatch {
     /// the others. Fails, and refuses none, if the batch is still to be acknowledged and lacks one of them.
     pub fn nack_rows(&self, rows: impl IntoIterator<Item = usize>) -> Result<(), Error> {
         self.receipt.nack_rows(rows)
+    }
+
+    /// See [`Message::nack_after`].
+    pub fn nack_after(&self, delay: Duration) {
+        self.receipt.nack_after(delay);
+    }
+
+    /// See [`Message::bury`].
+    pub fn bury(&self, reason: &str) {
+        self.receipt.bury(reason);
+    }
+
+    /// Like [`nack_rows`](Self::nack_rows), but buries them.
+    pub fn bury_rows(&self, rows: impl IntoIterator<Item = usize>, reason: &str) -> Result<(), Error> {
+        self.receipt.bury_rows(rows, reason)
     }
 
     /// Keeps the first `count` messages, and returns the others as a batch with a receipt of its own. Returns `None` and

@@ -92,7 +92,8 @@ impl Queue {
         SubscriptionBuilder::new(self.clone(), name)
     }
 
-    /// The queue of the messages that exceeded [`SubscriptionBuilder::max_redeliveries`], at `PATH-dead-letter`.
+    /// The queue of the messages that were [buried](Message::bury) or exceeded
+    /// [`SubscriptionBuilder::max_redeliveries`], at `PATH-dead-letter`.
     pub fn dead_letters(&self) -> Result<Self, Error> {
         let prefix = self.lake.dead_letter_prefix().map_err(Error::invalid)?;
         let lake = Lake::new(self.lake.store(), prefix)?;

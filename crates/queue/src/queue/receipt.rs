@@ -1,12 +1,13 @@
-//! Acknowledging and refusing received messages.
+//! Acknowledging, refusing and burying received messages.
 
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use super::Error;
+use super::{Error, MAX_DURATION};
 use crate::subscription::{Failure, Messages, SubscriptionHandle};
 
 /// The means to acknowledge or refuse messages, once. Dropping it refuses them.
@@ -16,7 +17,7 @@ pub struct Receipt(Mutex<Option<Open>>);
 pub(super) struct Open {
     subscription: Arc<SubscriptionHandle>,
     messages: Messages,
-    /// Those that were refused singly, by their index in the data file's batch.
+    /// Those that were refused or buried singly, by their index in the data file's batch.
     refused: BTreeSet<usize>,
 }
 
@@ -44,9 +45,9 @@ impl Open {
         settle(&subscription, messages);
     }
 
-    fn fail(self, failure: Failure) {
+    fn fail(self, failure: Failure, delay: Option<Duration>) {
         let failure = failure.of(&self.messages);
-        self.settle(|subscription, messages| subscription.fail(failure, messages));
+        self.settle(|subscription, messages| subscription.fail(failure, messages, delay));
     }
 }
 
@@ -83,12 +84,39 @@ impl Receipt {
     /// See [`Message::nack`](super::Message::nack).
     pub fn nack(&self) {
         if let Some(open) = self.take() {
-            open.fail(Failure::Refused);
+            open.fail(Failure::Refused, None);
+        }
+    }
+
+    /// See [`Message::nack_after`](super::Message::nack_after).
+    pub fn nack_after(&self, delay: Duration) {
+        if let Some(open) = self.take() {
+            open.fail(Failure::Refused, Some(delay.min(MAX_DURATION)));
+        }
+    }
+
+    /// See [`Message::bury`](super::Message::bury).
+    pub fn bury(&self, reason: &str) {
+        if let Some(open) = self.take() {
+            open.settle(|subscription, messages| subscription.bury(messages, reason));
         }
     }
 
     /// See [`MessageBatch::nack_rows`](super::MessageBatch::nack_rows).
     pub fn nack_rows(&self, rows: impl IntoIterator<Item = usize>) -> Result<(), Error> {
+        self.settle_rows(rows, SubscriptionHandle::nack)
+    }
+
+    /// See [`MessageBatch::bury_rows`](super::MessageBatch::bury_rows).
+    pub fn bury_rows(&self, rows: impl IntoIterator<Item = usize>, reason: &str) -> Result<(), Error> {
+        self.settle_rows(rows, |subscription, message| subscription.bury(message, reason))
+    }
+
+    fn settle_rows(
+        &self,
+        rows: impl IntoIterator<Item = usize>,
+        settle: impl Fn(&SubscriptionHandle, Messages),
+    ) -> Result<(), Error> {
         // Before the lock, which the caller's iterator may need.
         let rows = Vec::from_iter(rows);
         let mut receipt = self.0.lock();
@@ -101,7 +129,7 @@ impl Receipt {
             )));
         }
         for row in rows.into_iter().filter(|row| refused.insert(first + row)) {
-            subscription.nack(messages.slice(row..row + 1));
+            settle(subscription, messages.slice(row..row + 1));
         }
         if refused.len() == count {
             *receipt = None;
@@ -121,7 +149,7 @@ impl Receipt {
 impl Drop for Receipt {
     fn drop(&mut self) {
         if let Some(open) = self.0.get_mut().take() {
-            open.fail(Failure::Dropped);
+            open.fail(Failure::Dropped, None);
         }
     }
 }

@@ -52,6 +52,15 @@ impl SubscriptionBuilder {
         self
     }
 
+    /// Doubles the [`nack_delay`](Self::nack_delay) with each delivery of a message, up to this; by default it stays.
+    ///
+    /// Later messages of the same key then wait until the refused one is acknowledged or a dead letter, except with `Shared`.
+    /// That can't hold for those that the program already has.
+    pub fn max_backoff(mut self, longest: Duration) -> Self {
+        self.options.max_backoff = Some(longest);
+        self
+    }
+
     /// Delivers a message again that wasn't acknowledged in this time. By default that is left to the next consumer.
     pub fn ack_timeout(mut self, timeout: Duration) -> Self {
         self.options.ack_timeout = Some(timeout);
@@ -114,6 +123,10 @@ impl SubscriptionBuilder {
         check_duration("ack_interval", ack_interval, least)?;
         check_duration("ack_timeout", ack_timeout.unwrap_or(least), least)?;
         check_duration("nack_delay", nack_delay, Duration::ZERO)?;
+        if let Some(longest) = self.options.max_backoff {
+            check_duration("with max_backoff, nack_delay", nack_delay, least)?;
+            check_duration("max_backoff", longest, nack_delay)?;
+        }
         // A subscriber's policy may allow no PUTs but those of its own objects.
         self.reading.queue.check_store(Needs::Read).await?;
         let lake = self.reading.queue.lake.bound();
@@ -179,7 +192,7 @@ impl QueueSubscription {
         }
     }
 
-    /// Saves all acknowledgements. They are durable when this returns.
+    /// Saves all acknowledgements and burials. They are durable when this returns.
     pub async fn flush(&self) -> Result<(), Error> {
         self.control.flush().await
     }
@@ -221,7 +234,7 @@ pub struct SubscriptionControl {
 impl SubscriptionControl {
     /// See [`QueueSubscription::flush`].
     pub async fn flush(&self) -> Result<(), Error> {
-        Ok(self.handle.save().await?)
+        Ok(Box::pin(self.handle.save_with_dead_letters()).await?)
     }
 
     /// See [`QueueSubscription::statistics`].

@@ -15,11 +15,12 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::Delivery;
 use super::attempts::CloseReason;
 use super::blocked::{Blocked, Blocker};
+use super::burials::MAX_DEAD_LETTERS;
 use super::changes::Changes;
-use super::dead_letters::DeadLetters;
 use super::handle::{SubscriptionHandle, WaitReason};
 use super::members::Membership;
 use super::messages::Messages;
+use super::progress::TimedWait;
 use super::slots::{Slot, slots_by_key};
 use super::table_reader::{Read, TableReader};
 use super::turns::Turns;
@@ -48,14 +49,13 @@ pub(crate) struct Subscription {
     waiting: VecDeque<Waiting>,
     /// Messages to deliver next. Their deliveries may have to be saved first.
     chosen: VecDeque<Messages>,
-    /// Messages that exceeded `max_redeliveries` and aren't in the dead-letter table yet.
-    dead: Vec<Messages>,
     /// Messages for the caller of [`Subscription::receive`].
     queue: VecDeque<Messages>,
-    dead_letters: Arc<tokio::sync::Mutex<DeadLetters>>,
-    /// Adds `dead`. As a task, it also finishes for a caller whose timeout is shorter than a commit.
-    adding: JoinSet<Result<(), CoreError>>,
-    /// Saves the deliveries that were counted last, as a task for the same reason.
+    /// Whether messages have exceeded `max_redeliveries`, and may not be in the dead-letter table yet.
+    has_dead_letters: bool,
+    /// Adds dead letters, and ends only with an error.
+    adding: JoinSet<CoreError>,
+    /// Saves the deliveries that were counted last. As a task, it also finishes for a caller with a short timeout.
     saving: JoinSet<Result<(), CoreError>>,
     /// Whether the last delivery was a message's last attempt, which the next must not share a handler with.
     follows_last_attempt: bool,
@@ -77,8 +77,6 @@ impl Deref for Subscription {
     }
 }
 
-/// Dead letters in one commit, at most.
-const MAX_DEAD_LETTERS: usize = 1_000;
 /// How long handlers may keep other messages before an isolated one is delivered all the same.
 const LONGEST_ISOLATION: Duration = Duration::from_secs(300);
 /// The longest wait before its reason is looked at again.
@@ -111,7 +109,7 @@ impl Subscription {
             if let Some(messages) = shared.next(&mut self.queue, max, &mut 0).await? {
                 return Ok(Delivery::Messages(messages));
             }
-            let _waiting = shared.waiting_handler();
+            let _waiting = shared.waiting_handler(max);
             match self.next_delivery(ahead).await? {
                 Delivery::Messages(messages) => self.queue.push_back(messages),
                 other => return Ok(other),
@@ -132,7 +130,11 @@ impl Subscription {
                 return Ok(Delivery::Messages(messages));
             }
             let is_full = {
-                let slots = shared.slots.lock();
+                let mut slots = shared.slots.lock();
+                if let Some(released) = slots.take_released(max) {
+                    self.chosen.push_back(released);
+                    continue;
+                }
                 slots.are_caught_up() && slots.holes() > shared.options.max_ack_holes
             };
             self.is_full = is_full;
@@ -207,6 +209,12 @@ impl Subscription {
         let until = next_redelivery.into_iter().chain([since + LONGEST_WAIT]).min().unwrap_or(since);
         let (is_full, is_held_up) = (self.is_full, self.is_full || self.table.is_full());
         self.note_blocker(self.blocker().filter(|_| shared.has_waiting_handler()));
+        let reason = match is_held_up {
+            true => WaitReason::Acknowledgements,
+            false if self.table.is_fetching() => WaitReason::Reads,
+            false => WaitReason::Data,
+        };
+        shared.progress.lock().begin_wait(reason, since);
         let mut wait = Wait { subscription: self, since, is_held_up, fetch_took: None };
         tokio::select! {
             biased;
@@ -222,26 +230,28 @@ impl Subscription {
         Ok(())
     }
 
-    /// Takes the next messages to deliver from `chosen`; `None` if there are none, or if they are dead letters, which the next
-    /// call adds. Cancel safe.
+    /// Takes the next messages to deliver from `chosen`; `None` if there are none, or if they are dead letters, for which the
+    /// next call waits. Cancel safe.
     ///
     /// Deliveries are saved together with acknowledgements, so the last ones before a crash are missing. Therefore, with
     /// `max_redeliveries`, the next consumer counts and saves its deliveries of suspected messages (`Slots::is_suspected`)
     /// before it makes them. `attempts` says which come together.
     async fn prepare(&mut self) -> Result<Option<Messages>, CoreError> {
         let shared = self.shared.clone();
-        if !self.dead.is_empty() {
-            self.add_dead_letters().await?;
-        }
-        let Some(next) = self.chosen.front() else { return Ok(None) };
-        let Some(max_redeliveries) = shared.options.max_redeliveries else {
-            return Ok(self.chosen.pop_front());
+        self.wait_for_dead_letters().await?;
+        let limit = shared.options.max_redeliveries.filter(|_| !self.chosen.is_empty());
+        let Some(max_redeliveries) = limit else { return Ok(self.chosen.pop_front()) };
+        let is_suspected = {
+            let mut slots = shared.slots.lock();
+            // `deliver` would park them too, but only after they were isolated and counted.
+            slots.park_held(&mut self.chosen, usize::MAX);
+            self.chosen.front().is_some_and(|next| slots.is_suspected(next))
         };
+        let Some(next) = self.chosen.front() else { return Ok(None) };
         if next.are_exhausted(max_redeliveries) {
             self.choose_dead_letters(max_redeliveries);
             return Ok(None);
         }
-        let is_suspected = shared.slots.lock().is_suspected(next);
         let is_isolated = next.are_isolated(max_redeliveries);
         let is_last_attempt = is_isolated && next.is_last_attempt(max_redeliveries);
         if !next.is_counted {
@@ -287,12 +297,13 @@ impl Subscription {
                 return;
             }
             self.note_blocker(Some(Blocker::Isolation));
+            let _wait = TimedWait::new(&self.shared.progress, WaitReason::Acknowledgements);
             // Nothing notifies of a slot that was lost.
             let _ = timeout(LONGEST_WAIT, self.shared.changed.notified()).await;
         }
     }
 
-    /// Moves the dead letters that are due to `dead`, so that they share one commit.
+    /// Queues all dead letters that are due, so that they share one commit.
     fn choose_dead_letters(&mut self, max_redeliveries: u32) {
         let mut slots = self.shared.slots.lock();
         let mut count: usize = self.chosen.iter().map(Messages::len).sum();
@@ -305,28 +316,29 @@ impl Subscription {
         let dead: VecDeque<_>;
         (dead, self.chosen) =
             self.chosen.drain(..).partition(|messages| messages.are_exhausted(max_redeliveries));
-        // The next owner of a revoked slot adds its dead letters.
-        self.dead = dead.iter().flat_map(Messages::runs).filter(|run| slots.delivers(run)).collect();
-        self.dead.iter().for_each(|run| slots.hold(run));
+        drop(slots);
+        self.shared.queue_dead_letters(dead, None);
+        self.has_dead_letters = true;
     }
 
-    async fn add_dead_letters(&mut self) -> Result<(), CoreError> {
-        // Slots of a shared subscription also move without a crash, and are then read again.
-        let may_be_there = self.shared.options.subscription_type.has_members() || {
-            let slots = self.shared.slots.lock();
-            self.dead.iter().any(|messages| slots.is_suspected(messages))
-        };
+    /// Waits for the messages that exceeded `max_redeliveries`, and fails if any dead letter can't be added. Cancel safe.
+    async fn wait_for_dead_letters(&mut self) -> Result<(), CoreError> {
         if self.adding.is_empty() {
-            let (table, dead) = (self.dead_letters.clone(), self.dead.clone());
-            self.adding.spawn(async move { table.lock().await.add(&dead, may_be_there).await });
+            self.adding.spawn(self.shared.clone().keep_adding_dead_letters());
         }
-        while let Some(added) = self.adding.join_next().await {
-            added.map_err(CoreError::from)??;
+        let mut ended = self.adding.try_join_next();
+        while ended.is_none() && self.has_dead_letters && self.shared.burials.are_waiting() {
+            let _wait = TimedWait::new(&self.shared.progress, WaitReason::Acknowledgements);
+            tokio::select! {
+                biased;
+                failure = self.adding.join_next() => ended = failure,
+                () = self.shared.changed.notified() => {}
+            }
         }
-        for messages in std::mem::take(&mut self.dead) {
-            self.shared.activity.lock().dead_lettered += messages.len() as u64;
-            self.shared.ack(&messages);
+        if let Some(failure) = ended {
+            return Err(failure?);
         }
+        self.has_dead_letters = false;
         Ok(())
     }
 
@@ -367,7 +379,7 @@ impl Subscription {
                     let [first, end] = [*versions.start(), versions.end() + 1];
                     let offsets = Position::of_version(first).offset()..Position::of_version(end).offset();
                     if slots.lost(None, &offsets) {
-                        self.shared.activity.lock().removed_versions += end - first;
+                        self.shared.progress.lock().activity.removed_versions += end - first;
                         return Some(Delivery::Removed(versions));
                     }
                 }
@@ -404,7 +416,10 @@ impl Subscription {
 
     /// Queues the messages of a batch that are for this consumer and still to be dispatched.
     fn take_batch(&mut self, batch: ReceivedBatch) -> Result<(), CoreError> {
+        let committed = self.shared.progress.lock().has_read(&batch);
+        let all_places = batch.position.offset()..batch.position.skip(batch.len() as u64).offset();
         let mut slots = self.shared.slots.lock();
+        slots.committed(all_places.clone(), committed);
         let generation = slots.generation();
         if let Some(slot) = self.shared.options.subscription_type.slot_of_file(batch.position) {
             let all = Messages::of_slot(batch, slot, generation);
@@ -414,7 +429,6 @@ impl Subscription {
             }
             return Ok(());
         }
-        let all_places = batch.position.offset()..batch.position.skip(batch.len() as u64).offset();
         let by_key = slots_by_key(batch.part(0..batch.len()));
         let are_new = slots.are_new_at(batch.position.offset());
         let redeliveries = |(number, slot): (usize, &Slot)| match are_new {
@@ -474,20 +488,14 @@ impl Subscription {
             Some(0) => self.shared.slots.lock().refused().collect(),
             _ => Vec::new(),
         };
-        if (self.dead.is_empty() && refused.is_empty()) || self.lease.is_over().is_some() {
+        if (!self.burials.are_waiting() && refused.is_empty()) || self.lease.is_over().is_some() {
             return Ok(());
         }
         // First, since the table of dead letters may be what fails or hangs.
         self.save().await?;
-        for dead in [std::mem::take(&mut self.dead), refused].into_iter().filter(|dead| !dead.is_empty()) {
-            self.dead = dead;
-            // The first error may be that of a call that was cancelled long ago.
-            if self.add_dead_letters().await.is_err() {
-                // The lease runs out, so that the next consumer looks whether they were added.
-                self.add_dead_letters().await?;
-            }
-        }
-        Ok(())
+        self.queue_dead_letters(refused, None);
+        // After an error the lease runs out, so that the next consumer looks whether they were added.
+        self.add_dead_letters().await
     }
 
     /// Keeps the deliveries that closing cuts off from bringing their messages closer to the dead letters.
@@ -533,7 +541,11 @@ struct Wait<'a> {
 impl Drop for Wait<'_> {
     fn drop(&mut self) {
         let Subscription { shared, table, .. } = &*self.subscription;
-        let (took, mut activity) = (self.since.elapsed(), shared.activity.lock());
+        let (took, mut progress) = (self.since.elapsed(), shared.progress.lock());
+        if self.fetch_took.is_none() && !self.is_held_up && !table.is_fetching() {
+            progress.has_caught_up();
+        }
+        let activity = progress.end_wait();
         activity.waits += 1;
         if !shared.has_waiting_handler() {
             activity.waited(WaitReason::Permits, took);

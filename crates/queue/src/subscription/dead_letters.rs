@@ -1,5 +1,5 @@
-//! The dead-letter table `{table}-dead-letter`: messages that were delivered too often, with their position and the number
-//! of deliveries.
+//! The dead-letter table `{table}-dead-letter`: messages that were buried or delivered too often, with their position, the
+//! number of deliveries and the reason.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use parquet::file::properties::WriterProperties;
 
 use super::messages::Messages;
 use crate::consume::position::Position;
-use crate::data::columns::{DATA, KEY, PRODUCER, SEQ};
+use crate::data::columns::{DATA, DEAD_LETTER, KEY, PRODUCER, SEQ};
 use crate::data::parquet_file::{CREATED_BY, checksum};
 use crate::error::CoreError;
 use crate::log::entry::Txn;
@@ -22,20 +22,23 @@ use crate::produce::producer::ProducerOptions;
 use crate::random;
 use crate::table::checkpoint::RecentEntries;
 use crate::table::commit::Committer;
-use crate::table::create::{Column, create_if_absent};
+use crate::table::create::create_if_absent;
 use crate::table::open::open_for_writing;
 use crate::table::transaction::{append_once, last_transactions};
 
-/// Its columns beside those of every table.
-const COLUMNS: [Column; 7] = [
-    (KEY, "string"),
-    ("subscription", "string"),
-    ("origin_version", "long"),
-    ("origin_file", "integer"),
-    ("origin_message", "long"),
-    ("deliveries", "integer"),
-    ("reason", "string"),
-];
+/// Messages for it. Their `redeliveries` are all their deliveries.
+#[derive(Clone, Debug)]
+pub(super) struct Dead {
+    pub messages: Messages,
+    /// `None` if they were delivered too often.
+    pub reason: Option<Arc<str>>,
+}
+
+impl Dead {
+    fn singles(&self) -> impl Iterator<Item = Self> {
+        self.messages.singles().map(|messages| Self { messages, reason: self.reason.clone() })
+    }
+}
 
 #[derive(Debug)]
 pub(super) struct DeadLetters {
@@ -59,7 +62,7 @@ impl DeadLetters {
     }
 
     /// Adds messages in one commit, each once. `may_be_there` says whether some of them may have been added already.
-    pub(super) async fn add(&mut self, dead: &[Messages], may_be_there: bool) -> Result<(), CoreError> {
+    pub(super) async fn add(&mut self, dead: &[Dead], may_be_there: bool) -> Result<(), CoreError> {
         // The messages are acknowledged next, so they must not go into a log that was deleted.
         if let Some(table) = &mut self.opened {
             match table.check_table().await {
@@ -74,7 +77,8 @@ impl DeadLetters {
             let mut table = match self.opened.take() {
                 Some(table) => table,
                 None => {
-                    create_if_absent(&self.lake, &COLUMNS, false).await?;
+                    let columns = [&[(KEY, "string")][..], &DEAD_LETTER].concat();
+                    create_if_absent(&self.lake, &columns, false).await?;
                     let opened = open_for_writing(&self.lake, &[], false).await?;
                     Committer::after(self.lake.clone(), opened.version, opened.asked)
                 }
@@ -84,7 +88,7 @@ impl DeadLetters {
                 let app_ids: Vec<_> = self.transactions(dead).into_iter().map(|txn| txn.app_id).collect();
                 let found =
                     last_transactions(&self.lake, table.tip(), app_ids.iter().cloned().collect()).await?;
-                let each = dead.iter().flat_map(Messages::singles).zip(app_ids);
+                let each = dead.iter().flat_map(Dead::singles).zip(app_ids);
                 missing =
                     each.filter(|(_, app_id)| !found.contains_key(app_id)).map(|(one, _)| one).collect();
             }
@@ -92,7 +96,7 @@ impl DeadLetters {
                 let file = self.encode(&missing).map_err(CoreError::Batch)?;
                 let (path, size) = (format!("part-{}.parquet", random::id()), file.len() as u64);
                 self.lake.write_file(&path, file).await?;
-                let rows = missing.iter().map(|messages| messages.len() as u64).sum();
+                let rows = missing.iter().map(|dead| dead.messages.len() as u64).sum();
                 match append_once(&self.lake, &mut table, self.transactions(&missing), (&path, size, rows))
                     .await
                 {
@@ -108,27 +112,27 @@ impl DeadLetters {
                 }
             }
             self.opened = Some(table);
-            let count: usize = dead.iter().map(Messages::len).sum();
-            tracing::info!("{count} messages were delivered too often and went to {}", self.lake.describe());
+            let count: usize = dead.iter().map(|dead| dead.messages.len()).sum();
+            tracing::info!("{count} dead letters went to {}", self.lake.describe());
             return Ok(());
         }
     }
 
     /// One for each message, named by its table and its position there.
-    fn transactions(&self, dead: &[Messages]) -> Vec<Txn> {
+    fn transactions(&self, dead: &[Dead]) -> Vec<Txn> {
         let table = self.origin.table_id().unwrap_or_default();
         let txn = |place: Position| {
             let app_id =
                 format!("{}/{table}/{}.{}.{}", self.subscription, place.version, place.file, place.message);
             Txn { app_id, version: 1 }
         };
-        dead.iter().flat_map(Messages::positions).map(txn).collect()
+        dead.iter().flat_map(|dead| dead.messages.positions()).map(txn).collect()
     }
 
     /// Encodes their data file.
-    fn encode(&self, dead: &[Messages]) -> Result<Bytes, String> {
+    fn encode(&self, dead: &[Dead]) -> Result<Bytes, String> {
         let write = || {
-            let rows: Vec<_> = dead.iter().map(|messages| self.rows(messages)).collect::<Result<_, _>>()?;
+            let rows: Vec<_> = dead.iter().map(|dead| self.rows(dead)).collect::<Result<_, _>>()?;
             let schema = rows.first().map_or_else(|| Arc::new(Schema::empty()), RecordBatch::schema);
             let properties = WriterProperties::builder().set_created_by(CREATED_BY.to_owned()).build();
             let mut writer = ArrowWriter::try_new(Vec::new(), schema, Some(properties))?;
@@ -138,7 +142,7 @@ impl DeadLetters {
         write().map_err(|error| format!("could not be encoded as Parquet: {error}"))
     }
 
-    fn rows(&self, messages: &Messages) -> Result<RecordBatch, ArrowError> {
+    fn rows(&self, Dead { messages, reason }: &Dead) -> Result<RecordBatch, ArrowError> {
         let (part, count) = (messages.part(), messages.len());
         let places: Vec<_> = messages.positions().collect();
         let numbers: Vec<i64> = part.sequences().flatten().copied().collect();
@@ -148,7 +152,7 @@ impl DeadLetters {
         };
         let producer = part.batch.origin.map(|origin| origin.by.producer);
         let deliveries = messages.redeliveries as i32;
-        let reason = format!("not acknowledged after {deliveries} deliveries");
+        let exhausted = format!("not acknowledged after {deliveries} deliveries");
         let text = |text: &str| -> ArrayRef { Arc::new(StringArray::from(vec![text; count])) };
         let columns: [(&str, ArrayRef); 10] = [
             (DATA, Arc::new(BinaryArray::from_iter(part.messages().map(Some)))),
@@ -166,7 +170,7 @@ impl DeadLetters {
                 Arc::new(places.iter().map(|place| place.message as i64).collect::<Int64Array>()),
             ),
             ("deliveries", Arc::new(Int32Array::from_value(deliveries, count))),
-            ("reason", text(&reason)),
+            ("reason", text(reason.as_deref().unwrap_or(&exhausted))),
         ];
         RecordBatch::try_from_iter_with_nullable(columns.map(|(name, column)| (name, column, true)))
     }

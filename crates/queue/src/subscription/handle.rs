@@ -13,15 +13,20 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
 use super::attempts::Failure;
+use super::burials::Burials;
 use super::messages::Messages;
+use super::progress::{Progress, TimedWait};
 use super::slots::Slots;
-use super::{SubscriptionOptions, directory};
+use super::{SubscriptionOptions, SubscriptionType, directory};
 use crate::consume::position::Position;
 use crate::error::CoreError;
 use crate::lease::Lease;
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
 use crate::storage::Cause;
+
+/// How often a lease that has run out is looked at. Nothing notifies of a late renewal.
+pub(super) const LEASE_POLL: Duration = Duration::from_millis(20);
 
 /// Why nothing was delivered for a while.
 #[derive(
@@ -88,8 +93,8 @@ impl Activity {
 /// What a consumer and its handlers share. [`crate::Subscription`] and [`crate::Receiver`] dereference to it.
 #[derive(Debug)]
 pub struct SubscriptionHandle {
-    pub(super) name: SubscriptionName,
-    pub(super) lake: Lake,
+    pub(crate) name: SubscriptionName,
+    pub(crate) lake: Lake,
     pub(super) options: SubscriptionOptions,
     pub(super) slots: Arc<Mutex<Slots>>,
     pub(super) lease: Lease,
@@ -97,18 +102,28 @@ pub struct SubscriptionHandle {
     pub(super) failure: OnceLock<CoreError>,
     /// Notified of acknowledgements, refusals, new slots, new permits and dropped receivers.
     pub(super) changed: Notify,
-    pub(super) activity: Arc<Mutex<Activity>>,
-    /// How many handlers wait for messages.
-    pub(super) waiting_handlers: AtomicUsize,
+    pub(crate) progress: Arc<Mutex<Progress>>,
+    pub(super) burials: Burials,
+    /// How many messages the waiting handlers ask for.
+    pub(super) permits: AtomicUsize,
 }
 
 /// Counts a handler as waiting until it is dropped.
-pub(super) struct WaitingHandler<'a>(&'a AtomicUsize);
+pub(super) struct WaitingHandler<'a>(&'a AtomicUsize, usize);
 
 impl Drop for WaitingHandler<'_> {
     fn drop(&mut self) {
-        self.0.fetch_sub(1, SeqCst);
+        self.0.fetch_sub(self.1, SeqCst);
     }
+}
+
+/// What a consumer counts beside its [`Activity`].
+#[derive(Debug, Default)]
+pub(crate) struct Deliveries {
+    pub delivered: u64,
+    pub refused: u64,
+    pub oldest_unacknowledged: Option<Duration>,
+    pub permits: usize,
 }
 
 impl SubscriptionHandle {
@@ -130,7 +145,7 @@ impl SubscriptionHandle {
     }
 
     fn acknowledged(&self, new: u64) -> u64 {
-        self.activity.lock().acknowledged += new;
+        self.progress.lock().activity.acknowledged += new;
         self.changed.notify_one();
         new
     }
@@ -138,12 +153,35 @@ impl SubscriptionHandle {
     /// Refuses messages (a negative acknowledgement): they are delivered again after `nack_delay`, or to the next consumer.
     /// With `max_redeliveries`, several come again in smaller batches.
     pub fn nack(&self, messages: Messages) {
-        self.fail(Failure::Refused.of(&messages), messages);
+        self.fail(Failure::Refused.of(&messages), messages, None);
     }
 
-    pub(crate) fn fail(&self, failure: Failure, messages: Messages) {
-        self.slots.lock().nack(&Messages { failure, ..messages }, Instant::now() + self.options.nack_delay);
+    /// Has messages come again after `delay`, or as the options say. A delay and a backoff keep the order of their keys.
+    pub(crate) fn fail(&self, failure: Failure, messages: Messages, delay: Option<Duration>) {
+        let SubscriptionOptions { nack_delay, max_backoff, max_redeliveries, .. } = self.options;
+        let messages = Messages { failure, ..messages };
+        let doubled = || nack_delay.saturating_mul(2u32.saturating_pow(messages.redeliveries));
+        let backoff = delay.or_else(|| max_backoff.map(|longest| doubled().min(longest)));
+        let is_dead = |limit| messages.clone().redelivered().are_exhausted(limit);
+        let delay = match backoff {
+            None => nack_delay,
+            // There is no further attempt to wait for.
+            Some(_) if max_redeliveries.is_some_and(is_dead) => Duration::ZERO,
+            Some(backoff) => backoff,
+        };
+        let mut slots = self.slots.lock();
+        slots.nack(&messages, Instant::now() + delay);
+        if backoff.is_some() {
+            self.hold_keys(&mut slots, &messages);
+        }
         self.changed.notify_one();
+    }
+
+    /// Has later messages with the keys of these wait, if the subscription has an order.
+    pub(super) fn hold_keys(&self, slots: &mut Slots, messages: &Messages) {
+        if self.options.subscription_type != SubscriptionType::Shared {
+            slots.hold_keys(messages);
+        }
     }
 
     /// Undoes the count of a delivery that the program never got, before the consumer closes.
@@ -210,7 +248,7 @@ impl SubscriptionHandle {
 
     /// How many messages this consumer has acknowledged. Cheap, unlike [`SubscriptionHandle::activity`].
     pub fn acknowledged_messages(&self) -> u64 {
-        self.activity.lock().acknowledged
+        self.progress.lock().activity.acknowledged
     }
 
     /// What this consumer has done so far. Its time grows with the number of refused messages, so don't call it for each
@@ -218,16 +256,32 @@ impl SubscriptionHandle {
     pub fn activity(&self) -> Activity {
         let (unacknowledged, awaiting_redelivery) = self.slots.lock().unacknowledged();
         let cursor_writes = self.lease.writes();
-        Activity { unacknowledged, awaiting_redelivery, cursor_writes, ..self.activity.lock().clone() }
+        Activity {
+            unacknowledged,
+            awaiting_redelivery,
+            cursor_writes,
+            ..self.progress.lock().activity.clone()
+        }
     }
 
-    pub(super) fn waiting_handler(&self) -> WaitingHandler<'_> {
-        self.waiting_handlers.fetch_add(1, SeqCst);
-        WaitingHandler(&self.waiting_handlers)
+    pub(crate) fn deliveries(&self) -> Deliveries {
+        let slots = self.slots.lock();
+        Deliveries {
+            delivered: slots.delivered,
+            refused: slots.refused,
+            oldest_unacknowledged: slots.oldest_unacknowledged(),
+            permits: self.permits.load(SeqCst),
+        }
+    }
+
+    pub(super) fn waiting_handler(&self, max: usize) -> WaitingHandler<'_> {
+        let permits = max.min(self.options.max_entries).clamp(1, u16::MAX.into());
+        self.permits.fetch_add(permits, SeqCst);
+        WaitingHandler(&self.permits, permits)
     }
 
     pub(super) fn has_waiting_handler(&self) -> bool {
-        self.waiting_handlers.load(SeqCst) > 0
+        self.permits.load(SeqCst) > 0
     }
 
     /// The next messages for a handler; `None` if its queue is empty. `left` grows by how many left the queue.
@@ -244,32 +298,36 @@ impl SubscriptionHandle {
         let redeliver_at = self.options.ack_timeout.map(|timeout| Instant::now() + timeout);
         let next = self.slots.lock().deliver(queue, max, redeliver_at, left);
         if let Some(messages) = next.as_ref().filter(|messages| messages.redeliveries > 0) {
-            self.activity.lock().redelivered += messages.len() as u64;
+            self.progress.lock().activity.redelivered += messages.len() as u64;
         }
         Ok(next)
     }
 
     /// Waits while the lease has run out and may still be renewed: until the store's timeouts end a renewal.
     pub(super) async fn wait_for_lease(&self) -> Result<(), CoreError> {
+        while !self.has_lease()? {
+            let _wait = TimedWait::new(&self.progress, WaitReason::Lease);
+            sleep(LEASE_POLL).await;
+        }
+        Ok(())
+    }
+
+    /// Whether the lease is held now. Fails if it can't be renewed any more.
+    pub(super) fn has_lease(&self) -> Result<bool, CoreError> {
         if let Some(failure) = self.failure.get() {
             return Err(failure.clone());
         }
-        while !self.lease.is_held() {
-            if let Some(over) = self.lease.is_over().or_else(|| self.lease.failure()) {
-                let store = self.lake.store();
-                return Err(match over {
-                    CoreError::LeaseStore { key, error } if error.cause == Cause::Stalled => {
-                        let what = format!("PUT of {}", self.lake.describe_key(&key));
-                        self.lake.stalled(what, store.config().stall_timeout)
-                    }
-                    over => over,
-                });
-            }
-            let since = Instant::now();
-            // Nothing notifies of a late renewal.
-            sleep(Duration::from_millis(20)).await;
-            self.activity.lock().waited(WaitReason::Lease, since.elapsed());
+        if self.lease.is_held() {
+            return Ok(true);
         }
-        Ok(())
+        let Some(over) = self.lease.is_over().or_else(|| self.lease.failure()) else { return Ok(false) };
+        let store = self.lake.store();
+        Err(match over {
+            CoreError::LeaseStore { key, error } if error.cause == Cause::Stalled => {
+                let what = format!("PUT of {}", self.lake.describe_key(&key));
+                self.lake.stalled(what, store.config().stall_timeout)
+            }
+            over => over,
+        })
     }
 }

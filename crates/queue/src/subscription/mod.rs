@@ -18,15 +18,18 @@ mod attempts;
 mod backlog;
 mod binding;
 mod blocked;
+mod burials;
 mod changes;
 mod consumer;
 mod cursor;
 mod dead_letters;
 mod directory;
 mod handle;
+mod key_order;
 mod manage;
 mod members;
 mod messages;
+mod progress;
 mod receivers;
 mod redelivery;
 mod slots;
@@ -62,6 +65,8 @@ pub(crate) struct SubscriptionOptions {
     pub lease: Duration,
     pub ack_interval: Duration,
     pub nack_delay: Duration,
+    /// If set, `nack_delay` doubles with each delivery up to this, and keys keep their order.
+    pub max_backoff: Option<Duration>,
     pub ack_timeout: Option<Duration>,
     pub max_redeliveries: Option<u32>,
     pub max_ack_holes: usize,
@@ -77,6 +82,7 @@ impl Default for SubscriptionOptions {
             lease: Duration::from_secs(3),
             ack_interval: Duration::from_secs(1),
             nack_delay: Duration::from_secs(1),
+            max_backoff: None,
             ack_timeout: None,
             max_redeliveries: None,
             max_ack_holes: 50_000,

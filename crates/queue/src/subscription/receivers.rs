@@ -103,7 +103,7 @@ impl Subscription {
             queues.iter().max_by_key(room).unwrap_or(&queues[0])
         };
         wait_for_permits(&shared, queues, || with_most().permits() > 0).await?;
-        shared.activity.lock().waited(WaitReason::Permits, since.elapsed());
+        shared.progress.lock().activity.waited(WaitReason::Permits, since.elapsed());
         let mut messages = match self.next_delivery_unboxed(most.min(with_most().permits())).await? {
             Delivery::Messages(messages) => messages,
             other => return queues[0].send(other),
@@ -118,7 +118,7 @@ impl Subscription {
             };
             let since = Instant::now();
             wait_for_permits(&shared, queues, || queue.permits() > 0).await?;
-            shared.activity.lock().waited(WaitReason::Keys, since.elapsed());
+            shared.progress.lock().activity.waited(WaitReason::Keys, since.elapsed());
             let (some, left) = first.split_at(queue.permits());
             queue.permits.fetch_sub(some.len(), SeqCst);
             queue.is_waiting.store(false, SeqCst);
@@ -183,7 +183,7 @@ impl Receiver {
             if let Some(messages) = next? {
                 return Ok(Delivery::Messages(messages));
             }
-            let _waiting = self.shared.waiting_handler();
+            let _waiting = self.shared.waiting_handler(max);
             self.is_waiting.store(self.incoming.is_empty(), SeqCst);
             match self.incoming.recv().await {
                 Some(Delivery::Messages(messages)) => self.queue.push_back(messages),

@@ -2,6 +2,7 @@
 //! is in one of them: by its data file (`shared`), by its key (`key_shared`), or all in a single one. Nothing here sends
 //! requests.
 
+mod ages;
 mod failures;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -14,8 +15,10 @@ use tokio::time::Instant;
 use twox_hash::XxHash64;
 use uuid::Uuid;
 
+use self::ages::CommitTimes;
 use super::attempts::Failure;
 use super::cursor::{Cursor, Offset, SavedCursor};
+use super::key_order::KeyOrder;
 use super::messages::Messages;
 use super::redelivery::{Copies, RedeliveryQueue};
 use super::state::State;
@@ -186,6 +189,12 @@ pub(super) struct Slots {
     /// False only if no slot has a redelivery, which saves looking at each of them.
     may_redeliver: bool,
     copies: Copies,
+    key_order: KeyOrder,
+    commit_times: CommitTimes,
+    /// How many messages handlers have got, with redeliveries.
+    pub delivered: u64,
+    /// How many they have refused or dropped.
+    pub refused: u64,
     /// Whether slots were taken since the table was opened for them.
     pub has_new: bool,
     pub ended: Ended,
@@ -251,6 +260,9 @@ impl Slots {
         };
         let new: Vec<_> = assignment.slots.iter().filter(is_new).collect();
         let has_new = !new.is_empty();
+        // A revoked slot keeps its keys, since messages that were counted in advance would still be delivered.
+        self.key_order
+            .retain(|slot| self.held.contains_key(&slot) && new.iter().all(|(new, _)| **new != slot));
         self.take(new);
         self.has_new |= has_new;
         has_new
@@ -403,7 +415,8 @@ impl Slots {
     }
 
     /// Takes the next messages for a handler from its queue, at most `max`; they are delivered again at `redeliver_at`.
-    /// Skips those that were acknowledged meanwhile or are another consumer's. `left` grows by how many left the queue.
+    /// Skips those that were acknowledged meanwhile, are another consumer's or wait for their key. `left` grows by how many left
+    /// the queue.
     pub(super) fn deliver(
         &mut self,
         queue: &mut VecDeque<Messages>,
@@ -412,6 +425,7 @@ impl Slots {
         left: &mut usize,
     ) -> Option<Messages> {
         loop {
+            self.park_held(queue, max);
             let (mut messages, rest) = queue.pop_front()?.split_at(max.max(1));
             if !rest.is_empty() {
                 queue.push_front(rest);
@@ -454,6 +468,7 @@ impl Slots {
                     }
                 }
             }
+            self.delivered += messages.len() as u64;
             return Some(messages);
         }
     }
@@ -483,6 +498,7 @@ impl Slots {
         if !messages.is_run() && !self.are_open(messages) {
             return messages.runs().map(|run| self.ack(&run)).sum();
         }
+        self.key_order.acknowledged(messages);
         let mut new = 0;
         messages.by_slot(|slot, offsets, count| {
             if let Some(held) = self.held.get_mut(&slot) {
@@ -518,10 +534,11 @@ impl Slots {
         self.held.values().any(|held| !held.is_revoked() && held.unacknowledged > 0)
     }
 
-    /// How many dispatched messages are unacknowledged, and how many of them wait for redelivery.
+    /// How many dispatched messages are unacknowledged, and how many of them wait for redelivery or for their key.
     pub(super) fn unacknowledged(&self) -> (u64, u64) {
         let waiting = |held: &OwnedSlot| held.redelivery.without(&held.pending);
-        (self.held.values().map(|held| held.unacknowledged).sum(), self.held.values().map(waiting).sum())
+        let waiting = self.held.values().map(waiting).sum::<u64>() + self.key_order.waiting();
+        (self.held.values().map(|held| held.unacknowledged).sum(), waiting)
     }
 
     /// The slots that are given back and have no other owner yet, each with its generation.

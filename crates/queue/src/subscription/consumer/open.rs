@@ -18,10 +18,12 @@ use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
 use crate::random;
 use crate::subscription::binding::bind;
+use crate::subscription::burials::Burials;
 use crate::subscription::dead_letters::DeadLetters;
 use crate::subscription::directory::{cursor_object, holder, member_object, register};
-use crate::subscription::handle::{Activity, SubscriptionHandle, WaitReason};
+use crate::subscription::handle::{SubscriptionHandle, WaitReason};
 use crate::subscription::members::Membership;
+use crate::subscription::progress::Progress;
 use crate::subscription::slots::Slots;
 use crate::subscription::state::{AgeAndIdle, State};
 use crate::subscription::table_reader::{Read, TableReader};
@@ -64,12 +66,13 @@ impl Subscription {
         slots.take(&before.slots);
         // A standby ends together with the consumer that it took over from.
         slots.ended = if has_waited { before.ended.continued() } else { before.ended.for_new_consumer() };
-        let (slots, activity) = (Arc::new(Mutex::new(slots)), Arc::<Mutex<Activity>>::default());
-        let (kept, idle, since) = (slots.clone(), activity.clone(), Instant::now());
+        let (slots, progress) = (Arc::new(Mutex::new(slots)), Arc::new(Mutex::new(Progress::new())));
+        let (kept, idle, since) = (slots.clone(), progress.clone(), Instant::now());
         let place = lake.clone();
         let lease = taken.keep(options.ack_interval, move || {
             let slots = kept.lock();
-            let idle_seconds = idle.lock().waited_seconds.get(&WaitReason::Data).copied().unwrap_or_default();
+            let idle_seconds =
+                idle.lock().activity.waited_seconds.get(&WaitReason::Data).copied().unwrap_or_default();
             let age_and_idle_ms = AgeAndIdle(since.elapsed().as_millis() as u64, (1e3 * idle_seconds) as u64);
             State {
                 subscription_type,
@@ -82,7 +85,7 @@ impl Subscription {
             .in_table(&place)
         });
         let table = TableReader::new(lake, &options, &slots);
-        let dead_letters = DeadLetters::new(lake, &name)?;
+        let burials = Burials::new(DeadLetters::new(lake, &name)?);
         let (lake, changed) = (lake.clone(), Notify::new());
         let mut subscription = Self {
             shared: Arc::new(SubscriptionHandle {
@@ -93,15 +96,15 @@ impl Subscription {
                 lease,
                 failure: Default::default(),
                 changed,
-                activity,
-                waiting_handlers: AtomicUsize::new(0),
+                progress,
+                burials,
+                permits: AtomicUsize::new(0),
             }),
             table,
             waiting: VecDeque::new(),
             chosen: VecDeque::new(),
-            dead: Vec::new(),
             queue: VecDeque::new(),
-            dead_letters: Arc::new(dead_letters.into()),
+            has_dead_letters: false,
             adding: JoinSet::new(),
             saving: JoinSet::new(),
             follows_last_attempt: false,

@@ -1,5 +1,6 @@
 //! Deliveries that end without an acknowledgement: their messages come again, and not all of them count as attempts.
 
+use std::collections::VecDeque;
 use std::ops::Range;
 
 use tokio::time::Instant;
@@ -7,12 +8,17 @@ use tokio::time::Instant;
 use super::{OwnedSlot, Slots};
 use crate::subscription::attempts::{CloseReason, Failure};
 use crate::subscription::cursor::Offset;
+use crate::subscription::key_order::Turn;
 use crate::subscription::messages::Messages;
+
+/// From this many on, messages of several slots are parked together, with their data file. Copies would each come alone.
+const MIN_PARKED_TOGETHER: usize = 32;
 
 impl Slots {
     /// A handler refused these messages: they are delivered again at this time, or by the next owner of a revoked slot.
     pub(in crate::subscription) fn nack(&mut self, messages: &Messages, redeliver_at: Instant) {
         self.may_redeliver = true;
+        self.refused += messages.len() as u64;
         for run in messages.runs() {
             // Ignored if this consumer lost the slot since, and got it back.
             let held = self.held.get_mut(&run.slot()).filter(|held| run.generation >= held.generation);
@@ -27,6 +33,60 @@ impl Slots {
                 held.redelivery.insert(redeliver_at, self.copies.detach(run.within(&gap)));
             }
         }
+    }
+
+    /// Has later messages with the keys of these wait until they are acknowledged.
+    pub(in crate::subscription) fn hold_keys(&mut self, messages: &Messages) {
+        for run in messages.runs() {
+            self.unacknowledged_parts(&run).iter().for_each(|part| self.key_order.hold(part));
+        }
+    }
+
+    /// Parks messages from the front of `queue` until it begins with some whose turn it is, `max` at most.
+    pub(in crate::subscription) fn park_held(&mut self, queue: &mut VecDeque<Messages>, max: usize) {
+        while !self.key_order.is_idle()
+            && let Some(next) = queue.pop_front()
+        {
+            let (turn, count) = self.key_order.turn_of(&next, max);
+            let (mut first, rest) = next.split_at(count);
+            if !rest.is_empty() {
+                queue.push_front(rest);
+            }
+            if turn == Turn::Now {
+                return queue.push_front(first);
+            }
+            if std::mem::take(&mut first.is_counted) {
+                self.take_back(&first);
+            }
+            if turn == Turn::AfterRefused && (first.is_run() || first.len() < MIN_PARKED_TOGETHER) {
+                first.runs().for_each(|run| self.key_order.park(self.copies.detach(run), turn));
+            } else {
+                self.key_order.park(first, turn);
+            }
+        }
+    }
+
+    /// Parked messages whose key was released, at most `max`.
+    pub(in crate::subscription) fn take_released(&mut self, max: usize) -> Option<Messages> {
+        self.key_order.take_released(max)
+    }
+
+    /// Returns the runs that this consumer may make dead letters. They don't come again, and keep their slots until then.
+    pub(in crate::subscription) fn bury(&mut self, messages: &Messages) -> Vec<Messages> {
+        let runs: Vec<_> = messages.runs().filter(|run| self.delivers(run)).collect();
+        for run in runs.iter().flat_map(|run| self.unacknowledged_parts(run)).collect::<Vec<_>>() {
+            self.hold(&run);
+            self.held.entry(run.slot()).and_modify(|held| held.redelivery.remove(&run.offsets()));
+        }
+        runs
+    }
+
+    /// The parts of a run that aren't acknowledged; none if this consumer has lost its slot since.
+    pub(in crate::subscription) fn unacknowledged_parts(&self, run: &Messages) -> Vec<Messages> {
+        let held = self.held.get(&run.slot()).filter(|held| run.generation >= held.generation);
+        let offsets = run.offsets();
+        let parts = held.into_iter().flat_map(|held| held.cursor.gaps(&offsets)).map(|gap| run.within(&gap));
+        parts.filter(|part| !part.is_empty()).collect()
     }
 
     /// Messages that are due for redelivery, at most `max`. Those of a revoked slot are left to its next owner.

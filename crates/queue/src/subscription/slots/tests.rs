@@ -10,7 +10,7 @@ const OTHER: Uuid = Uuid::from_u128(2);
 /// The messages of a version, each of which says the slot that it is in.
 fn messages(version: u64, slots: &[Slot]) -> Messages {
     let data = BinaryArray::from_iter(slots.iter().map(|slot| Some([*slot])));
-    let chunk = Chunk { data, key: None, seq: None, due_us: None };
+    let chunk = Chunk { data, key: None, seq: None, due_us: None, dead_letter: None };
     Messages::of_slots(ReceivedBatch::of_chunks(Position::of_version(version), vec![chunk]), slots, 1)
 }
 

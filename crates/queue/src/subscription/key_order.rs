@@ -1,0 +1,137 @@
+//! Keeps the order of a key while one of its messages backs off: later ones are parked until that one is acknowledged, and
+//! other keys go on. Nothing of this is saved, since the next consumer delivers what is left in table order.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+
+use twox_hash::XxHash64;
+
+use super::cursor::Offset;
+use super::messages::Messages;
+use super::slots::Slot;
+use crate::consume::position::Position;
+
+/// The first offset of some messages, and a serial number: after an ack timeout, a message may be here twice.
+type Id = (Offset, u64);
+
+/// The keys that are held, and the messages that wait for them.
+#[derive(Debug, Default)]
+pub(super) struct KeyOrder {
+    /// The messages that hold a key, each with its slot and the key's hash.
+    refused: BTreeMap<Offset, (Slot, u64)>,
+    keys: HashMap<u64, HeldKey>,
+    parked: BTreeMap<Id, Messages>,
+    /// Parked messages whose turn may have come. No later message passes them.
+    released: BTreeMap<Id, Messages>,
+    /// How many messages are parked or released.
+    waiting: u64,
+    serial: u64,
+}
+
+#[derive(Debug, Default)]
+struct HeldKey {
+    refused: BTreeSet<Offset>,
+    parked: BTreeSet<Id>,
+}
+
+/// When messages may be delivered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Turn {
+    Now,
+    AfterReleased,
+    AfterRefused,
+}
+
+/// The offset of each message, and the hash of its key if it has one.
+fn keyed(messages: &Messages) -> impl Iterator<Item = (Offset, Option<u64>)> {
+    let hashes = messages.part().keys().map(|key| Some(XxHash64::oneshot(0, key?.as_bytes())));
+    messages.positions().map(Position::offset).zip(hashes)
+}
+
+impl KeyOrder {
+    /// Whether all messages may be delivered now.
+    pub(super) fn is_idle(&self) -> bool {
+        self.refused.is_empty() && self.released.is_empty()
+    }
+
+    pub(super) fn waiting(&self) -> u64 {
+        self.waiting
+    }
+
+    /// Holds the keys of a run until its messages are acknowledged.
+    pub(super) fn hold(&mut self, run: &Messages) {
+        for (offset, key) in keyed(run).filter_map(|(offset, key)| Some((offset, key?))) {
+            self.refused.insert(offset, (run.slot(), key));
+            self.keys.entry(key).or_default().refused.insert(offset);
+        }
+    }
+
+    pub(super) fn acknowledged(&mut self, messages: &Messages) {
+        if !self.refused.is_empty() {
+            messages.positions().for_each(|position| self.release(position.offset()));
+        }
+    }
+
+    /// Releases the keys of the slots that this consumer has lost, even if it has got them back.
+    pub(super) fn retain(&mut self, has: impl Fn(Slot) -> bool) {
+        let lost = self.refused.iter().filter(|(_, (slot, _))| !has(*slot));
+        Vec::from_iter(lost.map(|(offset, _)| *offset)).into_iter().for_each(|offset| self.release(offset));
+    }
+
+    fn release(&mut self, offset: Offset) {
+        let Some((_, key)) = self.refused.remove(&offset) else { return };
+        let Some(held) = self.keys.get_mut(&key) else { return };
+        held.refused.remove(&offset);
+        let behind_next = held.refused.first().map(|next| held.parked.split_off(&(next + 1, 0)));
+        let ids = std::mem::replace(&mut held.parked, behind_next.unwrap_or_default()).into_iter();
+        // An id is gone if another of its keys was released before.
+        self.released.extend(ids.filter_map(|id| self.parked.remove_entry(&id)));
+        if held.refused.is_empty() {
+            self.keys.remove(&key);
+        }
+    }
+
+    /// The turn of the first of these messages, and how many share it. `max` limits those whose turn is now.
+    pub(super) fn turn_of(&self, messages: &Messages, max: usize) -> (Turn, usize) {
+        let first_released = self.released.first_key_value().map_or(Offset::MAX, |((first, _), _)| *first);
+        // A refused message that comes again takes later ones of its key along.
+        let mut reopened = HashSet::new();
+        let mut turns = keyed(messages).map(|(offset, key)| {
+            match key.and_then(|key| Some((key, *self.keys.get(&key)?.refused.first()?))) {
+                _ if offset > first_released => Turn::AfterReleased,
+                Some((key, refused)) if refused < offset && !reopened.contains(&key) => Turn::AfterRefused,
+                held => {
+                    reopened.extend(held.filter(|(_, refused)| *refused == offset).map(|(key, _)| key));
+                    Turn::Now
+                }
+            }
+        });
+        let turn = turns.next().unwrap_or(Turn::Now);
+        let more = if turn == Turn::Now { max.saturating_sub(1) } else { usize::MAX };
+        (turn, 1 + turns.take(more).take_while(|next| *next == turn).count())
+    }
+
+    /// Keeps messages until this turn.
+    pub(super) fn park(&mut self, messages: Messages, turn: Turn) {
+        let Some(first) = messages.positions().next() else { return };
+        self.serial += 1;
+        self.waiting += messages.len() as u64;
+        let id = (first.offset(), self.serial);
+        if turn == Turn::AfterRefused {
+            for key in keyed(&messages).filter_map(|(_, key)| key) {
+                self.keys.entry(key).and_modify(|held| _ = held.parked.insert(id));
+            }
+            self.parked.insert(id, messages);
+        } else {
+            self.released.insert(id, messages);
+        }
+    }
+
+    /// The first released messages, at most `max`. Another refused message may still hold them.
+    pub(super) fn take_released(&mut self, max: usize) -> Option<Messages> {
+        let (_, messages) = self.released.pop_first()?;
+        self.waiting -= messages.len() as u64;
+        let (first, rest) = messages.split_at(max.max(1));
+        self.park(rest, Turn::AfterReleased);
+        Some(first)
+    }
+}
