@@ -57,9 +57,9 @@ pub use low_level::*;
 #[doc(hidden)]
 pub use queue::Loss;
 pub use queue::{
-    Confirmation, ConsumerBuilder, Error, Message, MessageBatch, ProducerBuilder, Queue, QueueBuilder,
-    QueueConsumer, QueueProducer, QueueSubscription, Receipt, Statistics, SubscriptionBuilder,
-    SubscriptionControl,
+    Confirmation, ConsumerBuilder, ConsumerControl, ConsumerMetrics, Error, Message, MessageBatch,
+    ProducerBuilder, ProducerMetrics, Queue, QueueBuilder, QueueConsumer, QueueProducer, QueueSubscription,
+    Receipt, Statistics, StoreMetrics, SubscriptionBuilder, SubscriptionControl, prometheus_text,
 };
 pub use storage::remedy::Remedy;
 pub use subscription::CloseReason;

@@ -333,10 +333,15 @@ impl Consumer {
         followed
     }
 
-    async fn following(&mut self) -> Result<Followed, CoreError> {
+    /// Waits until the next item is known, or the queue has stopped. Its data file may still have to be fetched. Cancel safe.
+    pub(crate) async fn find_next(&mut self) {
         if self.head.is_none() {
-            self.head = Some(self.coming.recv().await.ok_or_else(stopped)?);
+            self.head = self.coming.recv().await;
         }
+    }
+
+    async fn following(&mut self) -> Result<Followed, CoreError> {
+        self.find_next().await;
         // A fetch stays in `head` until it is complete, so that it isn't lost if this call is dropped.
         if let Some(Next::Fetching(fetch)) = &mut self.head {
             let since = *self.fetching.0.get_or_insert_with(Instant::now);

@@ -2,13 +2,22 @@
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
-use super::{Error, ErrorKind, Message, MessageBatch, Queue, check_duration, resolve};
+use futures::FutureExt;
+use parking_lot::Mutex;
+
+use super::metrics::warn_if_no_table;
+use super::prometheus::Registration;
+use super::{ConsumerMetrics, Error, ErrorKind, Message, MessageBatch, Queue, check_duration, resolve};
 use crate::consume::consumer::{Consumer, ConsumerOptions};
 use crate::consume::discovery::Poll;
 use crate::consume::received::{Received, ReceivedBatch};
 use crate::consume::start_at::StartAt;
+use crate::error::CoreError;
+use crate::log::lake::Lake;
+use crate::subscription::{Deliveries, Progress, TimedWait, WaitReason};
 
 /// The options of a [`QueueConsumer`].
 #[derive(Clone, Debug)]
@@ -74,13 +83,23 @@ impl ConsumerBuilder {
         check_duration(name, interval, Duration::from_millis(1)).map(|()| self.options.clone())
     }
 
-    /// Opens the consumer. If there is no table yet, it waits for one.
+    /// Opens the consumer. If there is no table yet, receiving logs a warning and waits for one.
     pub async fn open(self) -> Result<QueueConsumer, Error> {
         let (options, lake) = (self.checked()?, self.queue.lake.bound());
         let options = ConsumerOptions { start: resolve(self.start, &lake).await?, ..options };
         let consumer = Consumer::open(&lake, options).await?;
+        let (table, progress) = (lake.describe(), Mutex::new(Progress::new()));
+        let control =
+            ConsumerControl(Arc::new(Counters { lake, progress, delivered: 0.into(), permits: 0.into() }));
+        let source = control.clone();
         Ok(QueueConsumer {
             consumer,
+            control,
+            _registration: self
+                .queue
+                .registry
+                .register(move |page| page.add_consumer(&table, &source.metrics())),
+            has_waited: false,
             rest: None,
             last_version: u64::MAX,
             has_retractions: false,
@@ -95,6 +114,9 @@ impl ConsumerBuilder {
 #[derive(Debug)]
 pub struct QueueConsumer {
     consumer: Consumer,
+    control: ConsumerControl,
+    _registration: Registration,
+    has_waited: bool,
     /// A batch, and the index of its next message.
     rest: Option<(Arc<ReceivedBatch>, usize)>,
     last_version: u64,
@@ -123,10 +145,14 @@ impl QueueConsumer {
                 let end = batch.len().min(next.saturating_add(max.max(1)));
                 let messages = MessageBatch::read(batch.clone(), next..end);
                 self.rest = Some((batch, end));
+                // Nobody else writes it, so no atomic addition is needed.
+                let delivered = &self.control.0.delivered;
+                delivered.store(delivered.load(Relaxed) + (end - next) as u64, Relaxed);
                 return Ok(messages);
             }
-            match self.consumer.next_or_nothing().await {
+            match self.next(max).await {
                 Ok(Some(Received::Batch(batch))) if batch.version <= self.last_version => {
+                    self.control.0.progress.lock().has_read(&batch);
                     self.has_retractions |= batch.retractions > 0;
                     self.rest = Some((Arc::new(batch), 0));
                 }
@@ -138,6 +164,61 @@ impl QueueConsumer {
                 Err(error) => self.failure = Some(error.into()),
             }
         }
+    }
+
+    /// Waits for what comes next in the table, and notes why.
+    async fn next(&mut self, max: usize) -> Result<Option<Received>, CoreError> {
+        let Counters { lake, progress, permits, .. } = &*self.control.0;
+        permits.store(max.max(1), Relaxed);
+        if self.consumer.find_next().now_or_never().is_none() {
+            if !std::mem::replace(&mut self.has_waited, true) {
+                warn_if_no_table(lake);
+            }
+            // Batches that the program keeps may take all the room.
+            let reason =
+                if self.consumer.is_full() { WaitReason::Acknowledgements } else { WaitReason::Data };
+            if reason == WaitReason::Data {
+                progress.lock().has_caught_up();
+            }
+            let _wait = TimedWait::new(progress, reason);
+            self.consumer.find_next().await;
+        }
+        let _wait = self.consumer.is_fetching().then(|| TimedWait::new(progress, WaitReason::Reads));
+        self.consumer.next_or_nothing().await
+    }
+
+    /// Its figures, without a request.
+    pub fn metrics(&self) -> ConsumerMetrics {
+        self.control.metrics()
+    }
+
+    /// For other tasks, to get its figures while this one waits for a message.
+    pub fn control(&self) -> ConsumerControl {
+        self.control.clone()
+    }
+}
+
+/// The calls of a [`QueueConsumer`] that may run beside its receiving. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct ConsumerControl(Arc<Counters>);
+
+#[derive(Debug)]
+struct Counters {
+    lake: Lake,
+    progress: Mutex<Progress>,
+    delivered: AtomicU64,
+    /// How many messages the last call asked for.
+    permits: AtomicUsize,
+}
+
+impl ConsumerControl {
+    /// See [`QueueConsumer::metrics`].
+    pub fn metrics(&self) -> ConsumerMetrics {
+        let Counters { lake, progress, delivered, permits } = &*self.0;
+        let progress = progress.lock();
+        let permits = progress.waiting_for().map_or(0, |_| permits.load(Relaxed));
+        let deliveries = Deliveries { delivered: delivered.load(Relaxed), permits, ..Deliveries::default() };
+        ConsumerMetrics::new(&progress.activity, &deliveries, &progress, lake)
     }
 }
 

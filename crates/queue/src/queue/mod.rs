@@ -5,9 +5,11 @@
 mod consumer;
 mod error;
 mod message;
+mod metrics;
 mod options;
 mod producer;
 mod producer_builder;
+mod prometheus;
 mod receipt;
 mod subscription;
 
@@ -16,13 +18,16 @@ use std::time::Duration;
 
 use tokio::sync::OnceCell;
 
-pub use self::consumer::{ConsumerBuilder, QueueConsumer};
+pub use self::consumer::{ConsumerBuilder, ConsumerControl, QueueConsumer};
 pub(crate) use self::error::Source;
 pub use self::error::{Error, Loss};
 pub use self::message::{Message, MessageBatch};
+pub use self::metrics::{ConsumerMetrics, ProducerMetrics, StoreMetrics};
 pub use self::options::QueueBuilder;
 pub use self::producer::{Confirmation, QueueProducer};
 pub use self::producer_builder::ProducerBuilder;
+use self::prometheus::Registry;
+pub use self::prometheus::prometheus_text;
 pub use self::receipt::Receipt;
 pub use self::subscription::{QueueSubscription, Statistics, SubscriptionBuilder, SubscriptionControl};
 use crate::consume::consumer::Start;
@@ -41,6 +46,7 @@ use crate::subscription::{
 pub struct Queue {
     lake: Lake,
     preflights: Arc<Preflights>,
+    registry: Arc<Registry>,
 }
 
 /// Each is set once it has passed.
@@ -68,7 +74,7 @@ impl Queue {
     /// For the `s3mq` command, which connects and runs the preflight by itself.
     pub(crate) fn from_checked(lake: Lake) -> Self {
         let preflights = Preflights { of_producer: ().into(), ..Preflights::default() };
-        Self { lake, preflights: Arc::new(preflights) }
+        Self { registry: Registry::new(&lake), lake, preflights: Arc::new(preflights) }
     }
 
     /// The table's place, as `s3://BUCKET/PATH`.
@@ -97,7 +103,7 @@ impl Queue {
     pub fn dead_letters(&self) -> Result<Self, Error> {
         let prefix = self.lake.dead_letter_prefix().map_err(Error::invalid)?;
         let lake = Lake::new(self.lake.store(), prefix)?;
-        Ok(Self { lake, preflights: self.preflights.clone() })
+        Ok(Self { lake, ..self.clone() })
     }
 
     /// The names of its subscriptions.

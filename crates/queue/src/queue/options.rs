@@ -5,6 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::prometheus::Registry;
 use super::{Error, ErrorKind, Queue, check_duration};
 use crate::log::lake::Lake;
 use crate::storage::remedy::Wording;
@@ -147,7 +148,7 @@ impl QueueBuilder {
         }
         let store = if self.notifications { store } else { store.without_notifications() };
         let lake = Lake::new(&store.with_hedging(self.hedging), path.prefix)?;
-        Ok(Queue { lake, preflights: Arc::default() })
+        Ok(Queue { registry: Registry::new(&lake), lake, preflights: Arc::default() })
     }
 
     /// The configuration for a URL with this bucket.

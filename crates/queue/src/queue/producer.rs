@@ -17,7 +17,8 @@ use tokio::task::{JoinSet, coop, yield_now};
 
 use self::batches::{Batches, Outcome};
 pub(super) use self::task::Epochs;
-use super::{Error, ErrorKind};
+use super::prometheus::{Registration, Registry};
+use super::{Error, ErrorKind, ProducerMetrics};
 use crate::data::batch::Batch;
 use crate::log::lake::Lake;
 use crate::produce::cadence::Cadence;
@@ -38,7 +39,7 @@ const YIELD_INTERVAL_NS: u64 = 1_000_000;
 /// unnoticed, and the end of the runtime cuts it off. After a failure of the store, every call returns that error,
 /// unless it [continues after an outage](super::ProducerBuilder::continue_after_outage).
 #[derive(Debug)]
-pub struct QueueProducer(Arc<Shared>);
+pub struct QueueProducer(Arc<Shared>, #[expect(dead_code, reason = "it acts when dropped")] Registration);
 
 /// The promise that a message is committed. Await it to learn that, or drop it: [`QueueProducer::flush`] and
 /// [`QueueProducer::close`] report every failure too.
@@ -135,7 +136,12 @@ impl QueueProducer {
     pub const MAX_SEND_BYTES: usize = Batch::MAX_BYTES / 2;
 
     /// `background` ends with the producer.
-    pub(super) fn start(epochs: Epochs, rules: Rules, background: JoinSet<()>) -> Self {
+    pub(super) fn start(
+        epochs: Epochs,
+        rules: Rules,
+        background: JoinSet<()>,
+        registry: &Arc<Registry>,
+    ) -> Self {
         let (now_ns, interval_ns) = (monotonic_ns(), rules.interval.as_nanos() as u64);
         let passed_ns = match rules.is_in_group {
             true => Cadence::into_shared_interval_ns(&rules.anchor, now_ns, interval_ns),
@@ -165,7 +171,8 @@ impl QueueProducer {
             drop(background);
             running.0.end(outcome);
         });
-        Self(shared)
+        let (source, table) = (shared.clone(), shared.rules.lake.describe());
+        Self(shared, registry.register(move |page| page.add_producer(&table, &source.metrics())))
     }
 
     /// Takes a message, and returns before it is committed. It waits only if the store is several batches behind, and then
@@ -300,6 +307,11 @@ impl QueueProducer {
         let state = self.0.state.lock();
         state.counts().pending + state.abandoned
     }
+
+    /// Its figures, without a request.
+    pub fn metrics(&self) -> ProducerMetrics {
+        self.0.metrics()
+    }
 }
 
 impl Drop for QueueProducer {
@@ -402,6 +414,11 @@ impl State {
 }
 
 impl Shared {
+    fn metrics(&self) -> ProducerMetrics {
+        let counts = self.state.lock().counts();
+        ProducerMetrics::new(&counts, self.rules.lake.store())
+    }
+
     /// Lets the producer's tasks run beside a sender that never waits.
     async fn cooperate(&self) {
         coop::consume_budget().await;

@@ -165,7 +165,8 @@ impl ProducerBuilder {
             message_timeout: options.may_be_fenced.then_some(lake.store().config().stall_timeout),
             lake,
         };
-        Ok(QueueProducer::start(Epochs { options, tip: Tip::from(&opened) }, rules, background))
+        let epochs = Epochs { options, tip: Tip::from(&opened) };
+        Ok(QueueProducer::start(epochs, rules, background, &self.queue.registry))
     }
 
     fn check(&self) -> Result<(), Error> {

@@ -3,7 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{ConsumerBuilder, Error, Message, MessageBatch, Queue, check_duration, name_of, resolve};
+use parking_lot::Mutex;
+use tokio::task::JoinSet;
+
+use super::metrics::warn_if_no_table;
+use super::prometheus::{Page, Registration, Registry, SubscriptionFigures};
+use super::{
+    ConsumerBuilder, ConsumerMetrics, Error, Message, MessageBatch, Queue, check_duration, name_of, resolve,
+};
 use crate::consume::consumer::ConsumerOptions;
 use crate::consume::position::Position;
 use crate::consume::start_at::StartAt;
@@ -11,12 +18,14 @@ use crate::error::CoreError;
 use crate::lease::Lease;
 use crate::storage::Needs;
 use crate::subscription::{
-    CloseReason, Delivery, Subscription, SubscriptionHandle, SubscriptionMonitor, SubscriptionOptions,
-    SubscriptionStats, SubscriptionType,
+    Activity, CloseReason, Delivery, Subscription, SubscriptionHandle, SubscriptionMonitor,
+    SubscriptionOptions, SubscriptionStats, SubscriptionType,
 };
 
 /// How many messages are dispatched at a time for a caller that takes them one by one.
 const AHEAD: usize = 64;
+/// How often the backlog is counted for Prometheus.
+const BACKLOG_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The options of a [`QueueSubscription`].
 #[derive(Clone, Debug)]
@@ -143,8 +152,16 @@ impl SubscriptionBuilder {
             opened => opened?,
         };
         let monitor = Arc::new(SubscriptionMonitor::new(&lake, name).into());
-        let control = SubscriptionControl { handle: subscription.handle(), monitor };
-        Ok(QueueSubscription { subscription, control, failure: None })
+        let control = SubscriptionControl { handle: subscription.handle(), monitor, backlog: Arc::default() };
+        warn_if_no_table(&lake);
+        let (registry, source) = (&self.reading.queue.registry, control.clone());
+        Ok(QueueSubscription {
+            subscription,
+            _registration: registry.register(move |page| source.add_to(page)),
+            counting: JoinSet::from_iter([control.clone().count_backlog(registry.clone())]),
+            control,
+            failure: None,
+        })
     }
 }
 
@@ -159,6 +176,9 @@ impl SubscriptionBuilder {
 pub struct QueueSubscription {
     subscription: Subscription,
     control: SubscriptionControl,
+    _registration: Registration,
+    /// Counts the backlog for Prometheus.
+    counting: JoinSet<()>,
     failure: Option<Error>,
 }
 
@@ -208,7 +228,12 @@ impl QueueSubscription {
         Ok(self.control.handle.is_acknowledged_through(version).await?)
     }
 
-    /// For other tasks, to flush and get statistics while this one waits for a message.
+    /// The figures of this consumer, without a request.
+    pub fn metrics(&self) -> ConsumerMetrics {
+        self.control.metrics()
+    }
+
+    /// For other tasks, to flush and get figures while this one waits for a message.
     pub fn control(&self) -> SubscriptionControl {
         self.control.clone()
     }
@@ -219,7 +244,8 @@ impl QueueSubscription {
     }
 
     /// Like [`close`](Self::close), for a program that was interrupted or has failed.
-    pub async fn close_with(self, reason: CloseReason) -> Result<(), Error> {
+    pub async fn close_with(mut self, reason: CloseReason) -> Result<(), Error> {
+        self.counting.abort_all();
         Ok(self.subscription.close_with(reason).await?)
     }
 }
@@ -229,6 +255,8 @@ impl QueueSubscription {
 pub struct SubscriptionControl {
     handle: Arc<SubscriptionHandle>,
     monitor: Arc<tokio::sync::Mutex<SubscriptionMonitor>>,
+    /// The last count for Prometheus, unless it failed.
+    backlog: Arc<Mutex<Option<u64>>>,
 }
 
 impl SubscriptionControl {
@@ -240,6 +268,37 @@ impl SubscriptionControl {
     /// See [`QueueSubscription::statistics`].
     pub async fn statistics(&self) -> Result<Statistics, Error> {
         Ok(Statistics::of(self.monitor.lock().await.stats().await?))
+    }
+
+    /// See [`QueueSubscription::metrics`].
+    pub fn metrics(&self) -> ConsumerMetrics {
+        self.metrics_with(&self.handle.activity())
+    }
+
+    fn metrics_with(&self, activity: &Activity) -> ConsumerMetrics {
+        let deliveries = self.handle.deliveries();
+        ConsumerMetrics::new(activity, &deliveries, &self.handle.progress.lock(), &self.handle.lake)
+    }
+
+    fn add_to(&self, page: &mut Page) {
+        let (activity, name) = (self.handle.activity(), &self.handle.name.to_string());
+        let Activity { cursor_writes, waits, .. } = activity;
+        let more = SubscriptionFigures { name, backlog: *self.backlog.lock(), cursor_writes, waits };
+        page.add_subscription(&self.handle.lake.describe(), &self.metrics_with(&activity), &more);
+    }
+
+    async fn count_backlog(self, registry: Arc<Registry>) {
+        registry.until_watched().await;
+        let mut has_failed = false;
+        loop {
+            let counted = Box::pin(self.statistics()).await;
+            if let (false, Err(error)) = (has_failed, &counted) {
+                tracing::warn!("subscription {}: the backlog is not known: {error}", self.handle.name);
+            }
+            has_failed = counted.is_err();
+            *self.backlog.lock() = counted.ok().map(|statistics| statistics.backlog);
+            tokio::time::sleep(BACKLOG_INTERVAL).await;
+        }
     }
 }
 

@@ -7,7 +7,9 @@
 
 mod cases;
 mod determinism;
+mod handlers;
 mod ledger;
+mod metrics;
 mod store;
 
 use std::ops::Range;

@@ -142,6 +142,11 @@ impl Availability {
         self.with_state(|state, now_ns| state.outage(now_ns))
     }
 
+    /// Whether the last attempt was answered, and there is no outage of more than a second.
+    pub(crate) fn is_answering(&self) -> bool {
+        self.outage() <= Duration::from_nanos(MIN_OUTAGE_NS) && self.state.lock().failure.is_none()
+    }
+
     /// Whether the current outage still has to be warned of: true once for each outage.
     pub(super) fn take_warning(&self) -> bool {
         !std::mem::replace(&mut self.state.lock().is_warned_of, true)

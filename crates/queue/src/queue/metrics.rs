@@ -1,0 +1,120 @@
+//! What producers and consumers have counted since they were opened. Reading that sends no request.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::producer::MessageCounts;
+use crate::log::lake::Lake;
+use crate::storage::{Requests, Store};
+use crate::subscription::{Activity, Deliveries, Progress, WaitReason};
+
+/// The figures of a producer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ProducerMetrics {
+    /// Messages that it has taken. Those that are neither pending nor failed are committed.
+    pub sent: u64,
+    /// Those of them that wait for their commit.
+    pub pending: u64,
+    /// Those of them whose confirmation has failed.
+    pub failed: u64,
+    /// The figures of its connection.
+    pub store: StoreMetrics,
+}
+
+/// The figures of a consumer. Without a subscription, those about acknowledgements and redeliveries stay 0.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ConsumerMetrics {
+    /// Messages that the program has got, with redeliveries.
+    pub delivered: u64,
+    /// Those of them that had been delivered before.
+    pub redelivered: u64,
+    /// Messages that were acknowledged, with the buried ones.
+    pub acknowledged: u64,
+    /// Deliveries that ended by a refusal or a dropped message.
+    pub refused: u64,
+    /// Messages that went to the dead letters, by `bury` or after `max_redeliveries`.
+    pub buried: u64,
+    /// Messages that were delivered or held back and aren't acknowledged, and up to 63 that are next.
+    pub unacknowledged: u64,
+    /// Those of them that wait to come again, or for a refused message of their key.
+    pub awaiting_redelivery: u64,
+    /// The time since the first of them was committed, by its writer's clock.
+    pub oldest_unacknowledged: Option<Duration>,
+    /// The time since the last delivered data file was committed; zero once no more messages were found.
+    pub lag: Duration,
+    /// How many messages the program is waiting for; 0 while it is busy.
+    pub permits: usize,
+    /// Why the program gets nothing just now; `None` if it isn't waiting.
+    pub waiting_for: Option<WaitReason>,
+    /// How long nothing was delivered, for each reason. `Permits` is the time in which the program didn't wait.
+    pub waited: BTreeMap<WaitReason, Duration>,
+    /// False while it waits for the table to be created.
+    pub has_table: bool,
+    /// The figures of its connection.
+    pub store: StoreMetrics,
+}
+
+/// The figures of a [`Queue`](super::Queue)'s connection, which all that it opens share.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct StoreMetrics {
+    /// False if the last attempt got no answer or a temporary error, or if requests have been unanswered for a second.
+    pub is_answering: bool,
+    /// The length of all outages of more than a second, and of the present wait for an answer.
+    pub unanswered: Duration,
+    /// See [`Queue::requests`](super::Queue::requests).
+    pub requests: Requests,
+}
+
+impl ProducerMetrics {
+    pub(super) fn new(counts: &MessageCounts, store: &Store) -> Self {
+        let MessageCounts { sent, pending, failed, .. } = *counts;
+        Self { sent, pending, failed, store: StoreMetrics::new(store) }
+    }
+}
+
+impl ConsumerMetrics {
+    pub(super) fn new(
+        activity: &Activity,
+        deliveries: &Deliveries,
+        progress: &Progress,
+        lake: &Lake,
+    ) -> Self {
+        Self {
+            delivered: deliveries.delivered,
+            redelivered: activity.redelivered,
+            acknowledged: activity.acknowledged,
+            refused: deliveries.refused,
+            buried: activity.dead_lettered,
+            unacknowledged: activity.unacknowledged,
+            awaiting_redelivery: activity.awaiting_redelivery,
+            oldest_unacknowledged: deliveries.oldest_unacknowledged,
+            lag: progress.lag(),
+            permits: deliveries.permits,
+            waiting_for: progress.waiting_for(),
+            waited: progress.waited(),
+            has_table: lake.table_id().is_some(),
+            store: StoreMetrics::new(lake.store()),
+        }
+    }
+}
+
+impl StoreMetrics {
+    pub(super) fn new(store: &Store) -> Self {
+        let availability = store.availability();
+        Self {
+            is_answering: availability.is_answering(),
+            unanswered: availability.unanswered(),
+            requests: store.requests(),
+        }
+    }
+}
+
+/// A consumer of a misspelled table would otherwise just seem idle.
+pub(super) fn warn_if_no_table(lake: &Lake) {
+    if lake.table_id().is_none() {
+        tracing::warn!("there is no table at {} yet; waiting for it", lake.describe());
+    }
+}

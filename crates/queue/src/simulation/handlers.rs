@@ -1,0 +1,327 @@
+//! Handlers that back off, bury and seek, through the front door and on the paused clock.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::*;
+use crate::{
+    DeadLetter, ErrorKind, Message, Position, Queue, QueueSubscription, SubscriptionBuilder, SubscriptionType,
+};
+
+pub(super) async fn queue(bucket: &Arc<Mutex<Bucket>>) -> Queue {
+    Queue::from_checked(table(bucket).await.1)
+}
+
+pub(super) fn with_queue(seed: u64, test: impl AsyncFnOnce(Queue, Arc<Mutex<Bucket>>)) {
+    determinism::run(seed, async {
+        let bucket = Arc::default();
+        test(queue(&bucket).await, bucket).await;
+    });
+}
+
+/// Commits one data file. A message's key is what precedes its `.`.
+pub(super) async fn send(queue: &Queue, messages: &[impl AsRef<str>]) {
+    let producer = queue.producer().open().await.unwrap();
+    let keyed = messages.iter().map(AsRef::as_ref).map(|text| (key(text), text.as_bytes()));
+    producer.send_all(keyed).await.unwrap();
+    producer.close().await.unwrap();
+}
+
+fn key(text: &str) -> Option<&str> {
+    text.split_once('.').map(|(key, _)| key)
+}
+
+fn text(message: &Message) -> &str {
+    str::from_utf8(message.data()).unwrap()
+}
+
+#[track_caller]
+pub(super) fn expect(subscription: &mut QueueSubscription, wanted: &str) -> impl Future<Output = Message> {
+    let caller = std::panic::Location::caller();
+    async move {
+        let message = subscription.receive_timeout(600 * SECOND).await.unwrap();
+        assert_eq!(message.as_ref().map(text), Some(wanted), "{caller}");
+        message.unwrap()
+    }
+}
+
+fn subscription(queue: &Queue, subscription_type: SubscriptionType) -> SubscriptionBuilder {
+    queue.subscription("s").subscription_type(subscription_type)
+}
+
+async fn dead_letters(queue: &Queue) -> Vec<(String, DeadLetter)> {
+    let (mut consumer, mut all) =
+        (queue.dead_letters().unwrap().consumer().open().await.unwrap(), Vec::new());
+    while let Some(message) = consumer.receive_timeout(10 * SECOND).await.unwrap() {
+        assert_eq!(message.key(), key(text(&message)));
+        all.push((text(&message).to_owned(), message.dead_letter().unwrap().clone()));
+    }
+    all
+}
+
+#[test]
+fn a_backoff_doubles_up_to_its_limit_and_holds_only_its_key() {
+    for subscription_type in [Exclusive, KeyShared] {
+        with_queue(0, async |queue, _| {
+            send(&queue, &["ann.1", "ann.2", "bob.1", "keyless", "also keyless"]).await;
+            let builder = subscription(&queue, subscription_type).max_backoff(5 * SECOND).max_redeliveries(5);
+            let mut handler = builder.open().await.unwrap();
+            expect(&mut handler, "ann.1").await.nack();
+            expect(&mut handler, "bob.1").await.ack();
+            let keyless = expect(&mut handler, "keyless").await;
+            keyless.nack_after(500 * SECOND);
+            expect(&mut handler, "also keyless").await.ack();
+            let mut waits = Vec::new();
+            for _ in 0..5 {
+                let since = Instant::now();
+                expect(&mut handler, "ann.1").await.nack();
+                waits.push(since.elapsed().as_secs_f64().round());
+            }
+            assert_eq!(waits, [1.0, 2.0, 4.0, 5.0, 5.0]);
+            // After its last attempt it holds up nothing.
+            let since = Instant::now();
+            assert_eq!(expect(&mut handler, "ann.2").await.redeliveries(), 0);
+            assert!(since.elapsed() < SECOND);
+            let [(message, dead)] = &dead_letters(&queue).await[..] else { panic!("not one dead letter") };
+            assert_eq!((message.as_str(), dead.deliveries), ("ann.1", 6));
+        });
+    }
+}
+
+#[test]
+fn a_delay_holds_its_key_and_a_plain_refusal_does_not() {
+    with_queue(0, async |queue, _| {
+        send(&queue, &["ann.1", "ann.2", "ann.3"]).await;
+        let mut handler = subscription(&queue, Exclusive).nack_delay(100 * SECOND).open().await.unwrap();
+        expect(&mut handler, "ann.1").await.nack();
+        expect(&mut handler, "ann.2").await.nack_after(30 * SECOND);
+        let since = Instant::now();
+        expect(&mut handler, "ann.2").await.ack();
+        assert_eq!(since.elapsed().as_secs(), 30);
+        expect(&mut handler, "ann.3").await.nack_after(Duration::MAX);
+        expect(&mut handler, "ann.1").await.ack();
+        handler.close().await.unwrap();
+        expect(&mut subscription(&queue, Exclusive).open().await.unwrap(), "ann.3").await;
+    });
+}
+
+#[test]
+fn batches_that_waited_for_a_refused_one_stay_batches() {
+    with_queue(0, async |queue, _| {
+        let messages: Vec<_> = (0..100).map(|number| format!("{}.{number}", number % 10)).collect();
+        for _ in 0..3 {
+            send(&queue, &messages).await;
+        }
+        let mut handler = subscription(&queue, Exclusive).max_backoff(60 * SECOND).open().await.unwrap();
+        handler.receive_batch(1_000).await.unwrap().nack();
+        for redeliveries in [1, 0, 0] {
+            let batch = handler.receive_batch(1_000).await.unwrap();
+            assert_eq!((batch.len(), batch.redeliveries()), (100, redeliveries));
+            batch.ack();
+        }
+    });
+}
+
+/// For each key, the messages that weren't acknowledged, buried or refused for the last time.
+type Open = Arc<Mutex<BTreeMap<String, BTreeSet<u32>>>>;
+
+/// Fails at random for up to `turns` deliveries, and checks that no message comes before an earlier one of its key is done.
+async fn handle(builder: SubscriptionBuilder, open: Open, mut random: SmallRng, turns: usize) {
+    let mut handler = builder.open().await.unwrap();
+    for _ in 0..turns {
+        let max = *[1, 1, 7, 100].choose(&mut random).unwrap();
+        let Ok(batch) = timeout(12 * SECOND, handler.receive_batch(max)).await else { break };
+        let batch = batch.unwrap();
+        let parsed = |data| str::from_utf8(data).unwrap().split_once('.').unwrap();
+        let messages: Vec<(String, u32)> =
+            batch.data().map(parsed).map(|(key, number)| (key.to_owned(), number.parse().unwrap())).collect();
+        let mut after = open.lock().clone();
+        for (key, number) in &messages {
+            assert_eq!(after.get_mut(key).unwrap().pop_first(), Some(*number), "of the key {key}");
+        }
+        // The limit of redeliveries is never reached.
+        match random.random_range(0..if batch.redeliveries() < 3 { 12 } else { 9 }) {
+            9 => batch.nack(),
+            10 => batch.nack_after(random.random_range(Duration::ZERO..3 * SECOND)),
+            11 => drop(batch),
+            done => {
+                if done == 0 && messages.len() == 1 {
+                    batch.bury("bad")
+                } else {
+                    batch.ack()
+                }
+                *open.lock() = after;
+            }
+        }
+        sleep(SECOND / 50).await;
+    }
+    handler.close().await.unwrap();
+}
+
+#[test]
+fn each_key_stays_in_order_through_refusals_and_changes_of_consumers() {
+    for seed in 0..4 {
+        with_queue(seed, async |queue, bucket| {
+            let (mut random, open) = (SmallRng::seed_from_u64(seed), Open::default());
+            for file in 0..4 {
+                let mut message = |number| {
+                    let key = random.random_range(0..9).to_string();
+                    open.lock().entry(key.clone()).or_default().insert(number);
+                    format!("{key}.{number}")
+                };
+                send(&queue, &Vec::from_iter((file * 80..file * 80 + 80).map(&mut message))).await;
+            }
+            let mut handlers = tokio::task::JoinSet::new();
+            for turns in [90, 25, usize::MAX] {
+                let subscription_type = if seed % 4 == 0 { Failover } else { KeyShared };
+                let builder =
+                    subscription(&self::queue(&bucket).await, subscription_type).max_backoff(4 * SECOND);
+                let builder = if seed % 2 == 0 { builder } else { builder.max_redeliveries(20) };
+                handlers.spawn(handle(builder, open.clone(), SmallRng::from_rng(&mut random), turns));
+                sleep(SECOND / 3).await;
+            }
+            handlers.join_all().await;
+            let builder = queue.subscription("s").max_backoff(4 * SECOND);
+            handle(builder, open.clone(), random, usize::MAX).await;
+            assert!(open.lock().values().all(BTreeSet::is_empty), "seed {seed}: {open:?}");
+            assert_eq!(queue.statistics("s").await.unwrap().backlog, 0, "seed {seed}");
+        });
+    }
+}
+
+#[test]
+fn a_buried_message_is_a_dead_letter_without_another_call() {
+    for subscription_type in [Exclusive, Shared, KeyShared] {
+        with_queue(0, async |queue, _| {
+            send(&queue, &["ann.1", "ann.2", "ann.3", "ann.4", "ann.5"]).await;
+            let mut handler = subscription(&queue, subscription_type).open().await.unwrap();
+            expect(&mut handler, "ann.1").await.nack_after(Duration::ZERO);
+            let first = expect(&mut handler, "ann.1").await;
+            assert_eq!(first.dead_letter(), None);
+            first.bury("no such account");
+            first.nack();
+            sleep(SECOND).await;
+            let dead = DeadLetter {
+                subscription: "s".to_owned(),
+                position: first.position(),
+                deliveries: 2,
+                reason: "no such account".to_owned(),
+            };
+            assert_eq!(dead_letters(&queue).await, [("ann.1".to_owned(), dead)]);
+
+            expect(&mut handler, "ann.2").await.bury(&"€".repeat(10_000));
+            handler.flush().await.unwrap();
+            assert_eq!(queue.statistics("s").await.unwrap().backlog, 3);
+            for wanted in ["ann.3", "ann.4", "ann.5"] {
+                expect(&mut handler, wanted).await.bury(wanted);
+            }
+            handler.close().await.unwrap();
+            assert_eq!(queue.statistics("s").await.unwrap().backlog, 0);
+            let reasons: Vec<_> =
+                dead_letters(&queue).await.into_iter().map(|(_, dead)| dead.reason).collect();
+            assert_eq!(reasons[1..], [&"€".repeat(5_461), "ann.3", "ann.4", "ann.5"]);
+        });
+    }
+}
+
+#[test]
+fn with_a_backoff_a_key_waits_until_its_buried_message_is_a_dead_letter() {
+    with_queue(0, async |queue, _| {
+        send(&queue, &["ann.1", "ann.2", "bob.1"]).await;
+        let mut handler = subscription(&queue, Exclusive).max_backoff(SECOND).open().await.unwrap();
+        expect(&mut handler, "ann.1").await.bury("bad");
+        expect(&mut handler, "bob.1").await.ack();
+        expect(&mut handler, "ann.2").await.ack();
+        assert_eq!(handler.metrics().buried, 1);
+    });
+}
+
+#[test]
+fn a_crash_at_any_request_of_a_burial_leaves_one_dead_letter() {
+    for subscription_type in [Exclusive, KeyShared] {
+        let mut is_over = false;
+        // Each request takes a millisecond.
+        for crash_ms in 0.. {
+            with_queue(0, async |queue, bucket| {
+                send(&queue, &["ann.1"]).await;
+                let (connection, lake) = table(&bucket).await;
+                let mut first =
+                    subscription(&Queue::from_checked(lake), subscription_type).open().await.unwrap();
+                let message = expect(&mut first, "ann.1").await;
+                message.bury("bad");
+                is_over = timeout(Duration::from_millis(crash_ms), first.flush()).await.is_ok();
+                connection.freeze(Frozen::Now);
+                drop(first);
+                let mut next = subscription(&queue, subscription_type).open().await.unwrap();
+                if let Some(again) = next.receive_timeout(10 * SECOND).await.unwrap() {
+                    assert!(!is_over, "it came again after the flush");
+                    again.bury("bad");
+                }
+                next.close().await.unwrap();
+                assert_eq!(dead_letters(&queue).await.len(), 1, "after {crash_ms} ms");
+                assert_eq!(queue.statistics("s").await.unwrap().backlog, 0);
+            });
+            if is_over {
+                break;
+            }
+        }
+    }
+}
+
+#[test]
+fn a_message_that_two_handlers_bury_is_one_dead_letter() {
+    with_queue(0, async |queue, _| {
+        send(&queue, &["slow"]).await;
+        let mut handler = subscription(&queue, Exclusive).ack_timeout(SECOND).open().await.unwrap();
+        for delivery in [expect(&mut handler, "slow").await, expect(&mut handler, "slow").await] {
+            delivery.bury("too slow");
+        }
+        assert!(handler.receive_timeout(5 * SECOND).await.unwrap().is_none());
+        assert_eq!((dead_letters(&queue).await.len(), handler.metrics().buried), (1, 1));
+    });
+}
+
+#[test]
+fn a_message_that_cannot_be_buried_is_reported_and_kept() {
+    with_queue(0, async |queue, bucket| {
+        send(&queue, &["good", "bad"]).await;
+        let mut handler = subscription(&queue, Exclusive).open().await.unwrap();
+        bucket.lock().denied = Some("dead-letter");
+        expect(&mut handler, "good").await.ack();
+        expect(&mut handler, "bad").await.bury("bad");
+        handler.receive_timeout(60 * SECOND).await.unwrap_err();
+        handler.flush().await.unwrap_err();
+        handler.close().await.unwrap_err();
+        expect(&mut subscription(&queue, Exclusive).open().await.unwrap(), "bad").await;
+    });
+}
+
+#[test]
+fn a_seek_to_a_position_delivers_that_message_next() {
+    for subscription_type in [Exclusive, Shared, KeyShared] {
+        with_queue(0, async |queue, _| {
+            send(&queue, &["ann.1", "bob.1", "ann.2", "eve.1"]).await;
+            subscription(&queue, subscription_type).open().await.unwrap().close().await.unwrap();
+            let at = |version, file, message| Position { version, file, message };
+            for (to, rest) in [(at(1, 0, 2), &["ann.2", "eve.1"][..]), (at(1, 0, 4), &[]), (at(1, 1, 0), &[])]
+            {
+                assert_eq!(queue.seek_position("s", to).await.unwrap(), to);
+                assert_eq!(queue.statistics("s").await.unwrap().backlog, rest.len() as u64);
+                let mut handler = queue.subscription("s").open().await.unwrap();
+                for wanted in rest {
+                    expect(&mut handler, wanted).await.ack();
+                }
+                assert!(handler.receive_timeout(5 * SECOND).await.unwrap().is_none());
+                handler.close().await.unwrap();
+            }
+            for to in
+                [at(1, 0, 5), at(1, 1, 1), at(1, 2, 0), at(3, 0, 1), at(1, u32::MAX, 0), at(u64::MAX, 0, 0)]
+            {
+                assert_eq!(
+                    queue.seek_position("s", to).await.unwrap_err().kind(),
+                    ErrorKind::Invalid,
+                    "{to:?}"
+                );
+            }
+        });
+    }
+}
