@@ -156,10 +156,11 @@ fn common(option: Arg) -> Arg {
     }
 }
 
-/// People export `S3MQ_GROUP_COMMIT` and `S3MQ_CONFIG` for their benches, so `send` and `check` ignore them.
+/// People export `S3MQ_GROUP_COMMIT`, `S3MQ_METRICS_LISTEN` and `S3MQ_CONFIG` for measuring, so other commands ignore them.
 fn without_variables_of_benches(command: clap::Command) -> clap::Command {
     let ignored: &[&str] = match command.get_name() {
-        "send" => &["group_commit"],
+        "send" => &["group_commit", "metrics_listen"],
+        "receive" => &["metrics_listen"],
         "check" => &["config", "print-config"],
         _ => &[],
     };

@@ -15,6 +15,7 @@ use super::{STOP_GRACE, parse_key_delimiter, within};
 use crate::exit::{Exit, Failure};
 use crate::model::units::{Seconds, count, parse_lease, parse_ms};
 use crate::output::console::warn;
+use crate::output::metrics::MetricsArgs;
 use crate::transport::delta::resolve_start;
 use s3mq_queue::{
     Error, ErrorKind, Lake, MessageBatch, Queue, QueueConsumer, QueueSubscription, Receipt, StartAt,
@@ -68,6 +69,9 @@ pub(crate) struct ReceiveOptions {
     /// Continue past a version that removes rows, instead of stopping
     #[arg(long)]
     ignore_removes: bool,
+
+    #[command(flatten)]
+    metrics: MetricsArgs,
 }
 
 impl ReceiveOptions {
@@ -92,8 +96,10 @@ pub(crate) async fn receive(
     };
     let start = start?.into();
     let left = options.count.map_or(usize::MAX, |count| count as usize);
+    let queue = Queue::of_checked(lake);
+    options.metrics.serve(&queue).map_err(Failure::usage)?;
     let mut receiver = Receiver {
-        queue: Queue::of_checked(lake),
+        queue,
         options,
         stop,
         printer: Some(printer),

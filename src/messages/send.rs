@@ -14,6 +14,7 @@ use crate::input::{self, MAX_MESSAGE_BYTES, PayloadFormat, Splitter};
 use crate::model::config::{CommitArgs, GroupCommitArgs, WriteArgs};
 use crate::model::units::grouped;
 use crate::model::workload::UNSTAMPED_PRODUCER;
+use crate::output::metrics::MetricsArgs;
 use s3mq_queue::{
     Batch, CheckpointBy, DataCompression, Error, ErrorKind, Lake, ProducerBuilder, Queue, QueueProducer,
 };
@@ -50,6 +51,9 @@ pub(crate) struct SendOptions {
 
     #[command(flatten)]
     write: WriteArgs,
+
+    #[command(flatten)]
+    metrics: MetricsArgs,
 }
 
 /// What became of the input.
@@ -73,7 +77,9 @@ pub(crate) async fn send(
     checkpoint_by: CheckpointBy,
     stop: &CancellationToken,
 ) -> Result<Sent, Failure> {
-    let builder = Queue::of_checked(lake.clone())
+    let queue = Queue::of_checked(lake.clone());
+    options.metrics.serve(&queue).map_err(Failure::usage)?;
+    let builder = queue
         .producer()
         .id(UNSTAMPED_PRODUCER)
         .commit_interval(options.commit.interval())

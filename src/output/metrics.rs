@@ -1,4 +1,4 @@
-//! A role's figures for Prometheus, taken from the events that it reports.
+//! Serves figures to Prometheus: a role's, taken from the events that it reports, or those of a [`Queue`].
 
 use std::convert::Infallible;
 use std::io;
@@ -17,6 +17,7 @@ use tokio::net::TcpListener;
 
 use crate::measure::LatencySummary;
 use crate::model::events::Event;
+use s3mq_queue::{Queue, prometheus_text};
 
 const HELP: [(&str, &str); 16] = [
     ("s3mq_messages_total", "Messages that this process has sent or received"),
@@ -41,28 +42,50 @@ const HELP: [(&str, &str); 16] = [
 /// kept as gauges, and get their type when they are served.
 const SUMMARIES: [&str; 3] = ["s3mq_send_delay_seconds", "s3mq_commit_seconds", "s3mq_latency_seconds"];
 
-/// Starts to serve the metrics at this address. Must be called within a tokio runtime.
+/// Starts to serve a role's metrics at this address. Must be called within a tokio runtime.
 pub(crate) fn listen(address: SocketAddr) -> Result<(), String> {
-    start(address).map_err(|error| format!("cannot serve metrics at {address}: {error}"))
-}
-
-fn start(address: SocketAddr) -> io::Result<()> {
-    let listener = std::net::TcpListener::bind(address)?;
-    listener.set_nonblocking(true)?;
-    let recorder = PrometheusBuilder::new().install_recorder().map_err(io::Error::other)?;
+    let recorder = PrometheusBuilder::new().install_recorder().map_err(|error| error.to_string())?;
     for (name, help) in HELP {
         match name.ends_with("_total") {
             true => describe_counter!(name, help),
             false => describe_gauge!(name, help),
         }
     }
-    tokio::spawn(serve(TcpListener::from_std(listener)?, recorder));
+    start(address, move || render(&recorder))
+}
+
+/// The option of the commands that use a [`Queue`].
+#[derive(Debug, clap::Args)]
+pub(crate) struct MetricsArgs {
+    /// Serve figures to Prometheus at http://ADDRESS/metrics [default: none are served]
+    #[arg(long, value_name = "ADDRESS")]
+    metrics_listen: Option<SocketAddr>,
+}
+
+impl MetricsArgs {
+    /// Starts to serve the metrics of all that `queue` opens, if that was asked for.
+    pub(crate) fn serve(&self, queue: &Queue) -> Result<(), String> {
+        let (Some(address), queue) = (self.metrics_listen, queue.clone()) else { return Ok(()) };
+        // From the first page on, the backlog is counted.
+        prometheus_text([&queue]);
+        start(address, move || prometheus_text([&queue]))
+    }
+}
+
+fn start(address: SocketAddr, page: impl Fn() -> String + Clone + Send + 'static) -> Result<(), String> {
+    let bind = || -> io::Result<_> {
+        let listener = std::net::TcpListener::bind(address)?;
+        listener.set_nonblocking(true)?;
+        TcpListener::from_std(listener)
+    };
+    let listener = bind().map_err(|error| format!("cannot serve metrics at {address}: {error}"))?;
+    tokio::spawn(serve(listener, page));
     Ok(())
 }
 
-async fn serve(listener: TcpListener, recorder: PrometheusHandle) {
+async fn serve(listener: TcpListener, page: impl Fn() -> String + Clone + Send + 'static) {
     let service = service_fn(move |request: Request<_>| {
-        let text = if request.uri().path() == "/health" { "OK".to_owned() } else { render(&recorder) };
+        let text = if request.uri().path() == "/health" { "OK".to_owned() } else { page() };
         let mut response = Response::new(text);
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; version=0.0.4"));
         async { Ok::<_, Infallible>(response) }

@@ -1,8 +1,8 @@
-//! What roles serve to Prometheus.
+//! What roles, `send` and `receive` serve to Prometheus.
 
-use std::io::{Read, Write};
+use std::io::{Read, Seek, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
@@ -12,9 +12,13 @@ use crate::harness::{Running, S3mq};
 use crate::processes::wait_for;
 use crate::store::Store;
 
-fn serving(role: S3mq) -> (Running, SocketAddr) {
+fn free_address() -> SocketAddr {
     // Not the address of the other tests' servers, which might take the port meanwhile.
-    let address = TcpListener::bind("127.0.0.4:0").unwrap().local_addr().unwrap();
+    TcpListener::bind("127.0.0.4:0").unwrap().local_addr().unwrap()
+}
+
+fn serving(role: S3mq) -> (Running, SocketAddr) {
+    let address = free_address();
     (role.arg(format!("--metrics-listen={address}")).spawn(), address)
 }
 
@@ -40,13 +44,58 @@ fn promtool_accepts_the_metrics_of_both_roles() {
         ));
     let consumer = serving(store.s3mq("consumer --lake-path queue --subscription one --warmup-seconds 0"));
     scrape_until(consumer.1, "s3mq_subscription_acknowledged_total", |count| count > 0.0);
-    for ((role, address), name) in [(&producer, "s3mq_commit_seconds"), (&consumer, "s3mq_latency_seconds")] {
+    for ((_, address), name) in [(&producer, "s3mq_commit_seconds"), (&consumer, "s3mq_latency_seconds")] {
         let metrics =
             scrape_until(*address, &format!("{name}{{quantile=\"0.99\"}}"), |seconds| seconds > 0.0);
-        std::fs::write(role.path("metrics"), &metrics).unwrap();
-        let file = std::fs::File::open(role.path("metrics")).unwrap();
-        let output = Command::new("promtool").args(["check", "metrics"]).stdin(file).output().unwrap();
-        assert!(output.status.success(), "{output:?}\n{metrics}");
+        check_by_promtool(&metrics);
+    }
+}
+
+fn check_by_promtool(metrics: &str) {
+    let mut file = tempfile::tempfile().unwrap();
+    file.write_all(metrics.as_bytes()).and_then(|()| file.rewind()).unwrap();
+    let output = Command::new("promtool").args(["check", "metrics"]).stdin(file).output().unwrap();
+    assert!(output.status.success(), "{output:?}\n{metrics}");
+}
+
+/// The pages of two `receive`s that have waited for their table, and of the `send` that made it.
+fn pages_of_send_and_receive() -> [String; 3] {
+    let (store, table) = (Store::start(), "table=\"s3://s3mq/t\"");
+    let mut followers = ["", "--subscription s"]
+        .map(|options| serving(store.s3mq(&format!("receive --lake-path t --follow {options}"))));
+    for (follower, _) in &mut followers {
+        follower.wait_for_warning("there is no table at s3://s3mq/t yet");
+    }
+    let (mut sender, address) = (Command::new(env!("CARGO_BIN_EXE_s3mq")), free_address());
+    sender.args(["send", "--lake-path=t", "--quiet", &format!("--metrics-listen={address}")]);
+    let mut sender = sender.env_clear().envs(store.variables()).stdin(Stdio::piped()).spawn().unwrap();
+    sender.stdin.as_ref().unwrap().write_all(b"first message\nsecond message\n").unwrap();
+    let messages = |role| format!("s3mq_messages_total{{{table},role=\"{role}\"}}");
+    let of_subscription = |name| format!("s3mq_subscription_{name}{{{table},subscription=\"s\"}}");
+    scrape_until(followers[1].1, &of_subscription("acknowledged_total"), |count| count == 2.0);
+    let pages = [
+        scrape_until(address, &messages("producer"), |count| count == 2.0),
+        scrape_until(followers[0].1, &messages("consumer"), |count| count == 2.0),
+        scrape_until(followers[1].1, &of_subscription("backlog"), |count| count == 0.0),
+    ];
+    assert!(sender.wait().unwrap().success());
+    pages
+}
+
+#[test]
+#[ignore = "needs promtool"]
+fn promtool_accepts_the_metrics_of_send_and_receive() {
+    pages_of_send_and_receive().iter().for_each(|page| check_by_promtool(page));
+}
+
+#[test]
+fn send_and_receive_refuse_an_address_in_use_unless_it_is_a_roles_variable() {
+    let (store, taken) = (Store::start(), TcpListener::bind("127.0.0.4:0").unwrap());
+    let address = taken.local_addr().unwrap().to_string();
+    for command in ["send --lake-path t", "receive --lake-path t"] {
+        let command = || store.s3mq(command).stdin_of("");
+        command().env("S3MQ_METRICS_LISTEN", &address).run().exits(0);
+        command().args(["--metrics-listen", &address]).run().exits(2).complains(&["cannot serve metrics"]);
     }
 }
 
