@@ -13,7 +13,7 @@
 """
 
 from . import _native, aio, testing
-from ._base import Confirmation
+from ._base import Confirmation, prometheus_text
 from ._blocking import Consumer, Producer, Queue, Subscription
 from ._errors import (
     BrokenError,
@@ -30,8 +30,17 @@ from ._errors import (
     UnclosedWarning,
     UnsupportedError,
 )
+from ._metrics import ConsumerMetrics, ProducerMetrics, StoreMetrics
 from ._native import Batch, Message
-from ._types import ConsumerOptions, Position, ProducerOptions, QueueOptions, Statistics, SubscriptionOptions
+from ._types import (
+    ConsumerOptions,
+    DeadLetter,
+    Position,
+    ProducerOptions,
+    QueueOptions,
+    Statistics,
+    SubscriptionOptions,
+)
 
 __version__: str = _native.VERSION
 __all__ = [
@@ -40,8 +49,10 @@ __all__ = [
     "ClosedError",
     "Confirmation",
     "Consumer",
+    "ConsumerMetrics",
     "ConsumerOptions",
     "CredentialsError",
+    "DeadLetter",
     "Error",
     "ForkError",
     "InUseError",
@@ -51,10 +62,12 @@ __all__ = [
     "NotFoundError",
     "Position",
     "Producer",
+    "ProducerMetrics",
     "ProducerOptions",
     "Queue",
     "QueueOptions",
     "Statistics",
+    "StoreMetrics",
     "Subscription",
     "SubscriptionOptions",
     "TakenOverError",
@@ -62,6 +75,7 @@ __all__ = [
     "UnclosedWarning",
     "UnsupportedError",
     "aio",
+    "prometheus_text",
     "testing",
 ]
 

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any, Literal
 from . import _native
 from ._callbacks import Callbacks, all_callbacks
 from ._errors import Error, UnavailableError, UnclosedWarning
+from ._metrics import ConsumerMetrics, ProducerMetrics
 from ._types import QueueOptions, Seconds
 from ._waiting import end_logging, finish, refuse_eventlet, start_logging, wait
 
@@ -81,7 +82,7 @@ class BaseQueue:
         return self._queue.url()
 
     def dead_letters(self) -> Self:
-        """The queue of the messages that exceeded `max_redeliveries`, at PATH-dead-letter."""
+        """The queue of the messages that were buried or exceeded `max_redeliveries`, at PATH-dead-letter."""
         return self._of(self._queue.dead_letters())
 
     def requests(self) -> dict[str, int]:
@@ -90,6 +91,18 @@ class BaseQueue:
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.url}>"
+
+
+def prometheus_text(queue: BaseQueue, *more_queues: BaseQueue) -> str:
+    """The metrics of these queues and of all that they have opened, as one page for Prometheus.
+
+    Serve it as "text/plain; version=0.0.4". It sends no request and doesn't wait. From the first call on, each
+    subscription also counts its backlog in the background, every 5 s, for the later pages.
+    """
+    queues = (queue, *more_queues)
+    if wrong := [type(given).__name__ for given in queues if not isinstance(given, BaseQueue)]:
+        raise TypeError(f"give each Queue as an argument of its own, not {wrong[0]}")
+    return _native.prometheus_text([given._queue for given in queues])
 
 
 def close_reason(error: BaseException | None) -> CloseReason:
@@ -191,6 +204,10 @@ class BaseProducer(Closable):
         """How many messages were sent and aren't known to be committed, or given up by `continue_after_outage`."""
         return self._inner.pending()
 
+    def metrics(self) -> ProducerMetrics:
+        """Its figures. It sends no request and doesn't wait."""
+        return self._inner.metrics()
+
     def _abandon(self) -> None:
         pending = self.pending
         super()._abandon()
@@ -217,6 +234,10 @@ class BaseConsumer(Closable):
     def stopped(self) -> bool:
         """Whether `stop` or `close` was called."""
         return self._inner.is_stopped()
+
+    def metrics(self) -> ConsumerMetrics:
+        """Its figures. It sends no request and doesn't wait, also while another thread or task waits for a message."""
+        return self._inner.metrics()
 
 
 class Confirmation:

@@ -78,8 +78,11 @@ class Queue(BaseQueue):
         """The state of a subscription. For repeated calls, `Subscription.statistics` reads less."""
         return wait(self._queue.statistics(subscription))
 
-    def seek(self, subscription: str, to: Start) -> Position:
-        """Moves a subscription that has no consumer to a `start`. All before the result counts as acknowledged."""
+    def seek(self, subscription: str, to: Start | Position) -> Position:
+        """Moves a subscription that has no consumer to a `start`, or to a `Message.position`.
+
+        All before the result counts as acknowledged.
+        """
         return wait(self._queue.seek(subscription, to))
 
     def delete_subscription(self, subscription: str) -> None:
@@ -200,7 +203,7 @@ class Subscription(Consumer):
     """
 
     def flush(self, timeout: Seconds | None = None) -> None:
-        """Saves all acknowledgements. They are durable when this returns."""
+        """Saves all acknowledgements and burials. They are durable when this returns."""
         wait(self._inner.flush(), timeout)
 
     def statistics(self) -> Statistics:

@@ -90,6 +90,8 @@ class SubscriptionOptions(ConsumerOptions, total=False):
 
     type: how messages are divided among its consumers; the type that it has, and "exclusive" for a new one.
     nack_delay: when a refused message is delivered again; after 1 s.
+    max_backoff: double `nack_delay` with each delivery of a message, up to this. Later messages of its key then wait
+        until it is acknowledged or buried, except with "shared".
     ack_timeout: deliver a message again that wasn't acknowledged in this time; never.
     max_redeliveries: how often a message is delivered again before it moves to `Queue.dead_letters`; for ever.
     ack_interval: the longest time between two saves of acknowledgements; 1 s, and at most a third of the lease.
@@ -98,6 +100,7 @@ class SubscriptionOptions(ConsumerOptions, total=False):
 
     type: SubscriptionType | None
     nack_delay: Seconds | None
+    max_backoff: Seconds | None
     ack_timeout: Seconds | None
     max_redeliveries: int | None
     ack_interval: Seconds | None
@@ -110,6 +113,16 @@ class Position(NamedTuple):
     version: int
     file: int
     message: int
+
+
+@dataclass(frozen=True)
+class DeadLetter:
+    """Which subscription gave up on a message, its position in the table that it is from, and why."""
+
+    subscription: str
+    position: Position
+    deliveries: int
+    reason: str
 
 
 @dataclass(frozen=True)

@@ -88,7 +88,7 @@ class Queue(BaseQueue):
         """See `s3mq.Queue.statistics`."""
         return await finish(self._queue.statistics(subscription))
 
-    async def seek(self, subscription: str, to: Start) -> Position:
+    async def seek(self, subscription: str, to: Start | Position) -> Position:
         """See `s3mq.Queue.seek`."""
         return await finish(self._queue.seek(subscription, to))
 
@@ -242,7 +242,7 @@ class Subscription(Consumer):
     """See `s3mq.Subscription`."""
 
     async def flush(self) -> None:
-        """Saves all acknowledgements. They are durable when this returns."""
+        """Saves all acknowledgements and burials. They are durable when this returns."""
         await finish(self._inner.flush())
 
     async def statistics(self) -> Statistics:

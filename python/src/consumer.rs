@@ -8,13 +8,16 @@ use futures::FutureExt;
 use futures::future::OptionFuture;
 use parking_lot::Mutex;
 use pyo3::prelude::*;
-use s3mq_queue::{CloseReason, Error, MessageBatch, QueueConsumer, QueueSubscription, SubscriptionControl};
+use s3mq_queue::{
+    CloseReason, ConsumerControl, Error, MessageBatch, QueueConsumer, QueueSubscription, SubscriptionControl,
+};
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use crate::call::Call;
 use crate::errors::{ClosedError, InvalidError, exception};
 use crate::message::{Batch, Message, Position};
+use crate::metrics;
 use crate::options::{Argument, deadline};
 use crate::runtime::{Local, runtime};
 
@@ -39,6 +42,12 @@ impl Source {
     }
 }
 
+/// What works while another thread waits for a message.
+enum Control {
+    All(ConsumerControl),
+    Subscription(SubscriptionControl),
+}
+
 /// Whether a consumer is closed. Its messages share it.
 #[derive(Clone, Default)]
 pub(crate) struct Closed(Arc<AtomicBool>);
@@ -57,7 +66,7 @@ struct Shared {
     source: tokio::sync::Mutex<Option<Source>>,
     /// What a wait has received. The exception of a signal handler would drop its result, so Python fetches it from here.
     received: Mutex<VecDeque<MessageBatch>>,
-    control: Option<SubscriptionControl>,
+    control: Control,
     stopped: CancellationToken,
     closed: Closed,
 }
@@ -82,8 +91,8 @@ fn at_most(max_messages: &Bound<'_, PyAny>) -> PyResult<usize> {
 impl Consumer {
     pub(crate) fn new(source: Source) -> Self {
         let control = match &source {
-            Source::All(_) => None,
-            Source::Subscription(subscription) => Some(subscription.control()),
+            Source::All(consumer) => Control::All(consumer.control()),
+            Source::Subscription(subscription) => Control::Subscription(subscription.control()),
         };
         let (source, (received, stopped, closed)) = (Some(source).into(), Default::default());
         Self(Local::new(Arc::new(Shared { source, received, control, stopped, closed })))
@@ -95,7 +104,10 @@ impl Consumer {
     }
 
     fn control(&self) -> PyResult<SubscriptionControl> {
-        self.open()?.control.clone().ok_or_else(|| InvalidError::new_err("the consumer has no subscription"))
+        match &self.open()?.control {
+            Control::All(_) => Err(InvalidError::new_err("the consumer has no subscription")),
+            Control::Subscription(control) => Ok(control.clone()),
+        }
     }
 
     /// Receives `max` messages at most. The result is false once the timeout is over or the consumer is stopped.
@@ -173,6 +185,14 @@ impl Consumer {
     fn statistics(&self) -> PyResult<Call> {
         let control = self.control()?;
         Call::spawned(async move { control.statistics().await.map(Statistics) })
+    }
+
+    fn metrics<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        let metrics = match &self.0.get()?.control {
+            Control::All(control) => control.metrics(),
+            Control::Subscription(control) => control.metrics(),
+        };
+        metrics::consumer(py, &metrics)
     }
 
     fn stop(&self) -> PyResult<()> {

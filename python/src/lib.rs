@@ -11,6 +11,7 @@ mod errors;
 mod frames;
 mod logs;
 mod message;
+mod metrics;
 mod options;
 mod producer;
 mod queue;
@@ -28,7 +29,7 @@ mod _native {
         message::{Batch, Message},
         options::seconds,
         producer::{Commit, Producer},
-        queue::{Queue, open_queue},
+        queue::{Queue, open_queue, prometheus_text},
         runtime::is_forked,
         store::{Store, start_store},
     };

@@ -1,10 +1,11 @@
 //! Received messages. Users get these two classes as they are, so their comments are docstrings.
 
+use std::borrow::Cow;
 use std::time::SystemTime;
 
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
-use pyo3::types::{PyCapsule, PyInt, PyType};
+use pyo3::types::{PyCapsule, PyInt, PyString, PyType};
 use s3mq_queue::{MessageBatch, Receipt};
 
 use crate::arrow::Columns;
@@ -27,15 +28,41 @@ impl<'py> IntoPyObject<'py> for Position {
     }
 }
 
-/// Refuses an acknowledgement that would have no effect.
-fn ack(receipt: &Receipt, closed: &Closed) -> PyResult<()> {
+/// The receipt for an `ack` or a `bury`, unless that would have no effect.
+fn in_time<'a>(receipt: &'a Receipt, closed: &Closed, call: &str) -> PyResult<&'a Receipt> {
     if closed.get() && receipt.is_open() {
-        return Err(ClosedError::new_err(
-            "the subscription is closed, and delivers this again; ack before that",
-        ));
+        let problem = format!("the subscription is closed, and delivers this again; {call} before that");
+        return Err(ClosedError::new_err(problem));
     }
-    receipt.ack();
+    Ok(receipt)
+}
+
+fn nack(receipt: &Receipt, delay: Option<&Bound<'_, PyAny>>) -> PyResult<()> {
+    match delay {
+        None => receipt.nack(),
+        Some(value) => receipt.nack_after(Argument { name: "delay", value }.duration()?),
+    }
     Ok(())
+}
+
+/// A lone surrogate, as in the text of an error about a file name, must not keep a message from being buried.
+fn reason_text<'a>(value: &'a Bound<'_, PyAny>) -> PyResult<Cow<'a, str>> {
+    let text =
+        value.cast::<PyString>().map_err(|_| Argument { name: "reason", value }.wrong_type("a str"))?;
+    Ok(text.to_string_lossy())
+}
+
+fn indexes(rows: &Bound<'_, PyAny>) -> PyResult<Vec<usize>> {
+    let rows = rows
+        .try_iter()
+        .map_err(|_| Argument { name: "rows", value: rows }.wrong_type("an iterable of ints"))?;
+    let index = |row: PyResult<Bound<'_, PyAny>>| {
+        // NumPy's and Arrow's integers.
+        let row = row?;
+        let index = if row.is_instance_of::<PyInt>() { None } else { row.call_method0("__index__").ok() };
+        Argument { name: "a row", value: &index.unwrap_or(row) }.integer()
+    };
+    rows.map(index).collect()
 }
 
 /// A message. One of a subscription that is garbage collected before `ack` counts as refused.
@@ -90,16 +117,35 @@ impl Message {
         self.message.read().generation()
     }
 
-    /// Acknowledges it, without waiting. That is durable after the subscription's next `ack_interval`, `flush` or `close`.
-    ///
-    /// Only the first `ack` or `nack` counts, and none without a subscription. Raises ClosedError if it comes too late.
-    fn ack(&self) -> PyResult<()> {
-        ack(self.message.get()?.receipt(), &self.closed)
+    /// For a message of `Queue.dead_letters`: whose it was, and why it is there. Otherwise None.
+    #[getter]
+    fn dead_letter<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyAny>>> {
+        let Some(dead) = self.message.read().dead_letter() else { return Ok(None) };
+        let fields = (&dead.subscription, Position(dead.position), dead.deliveries, &dead.reason);
+        py.import("s3mq._types")?.call_method1("DeadLetter", fields).map(Some)
     }
 
-    /// Refuses it: it is delivered again after the subscription's `nack_delay`, or to the next consumer.
-    fn nack(&self) -> PyResult<()> {
-        self.message.get().map(s3mq_queue::Message::nack)
+    /// Acknowledges it, without waiting. That is durable after the subscription's next `ack_interval`, `flush` or `close`.
+    ///
+    /// Only the first `ack`, `nack` or `bury` counts, and none without a subscription. Raises ClosedError if it is too late.
+    fn ack(&self) -> PyResult<()> {
+        in_time(self.message.get()?.receipt(), &self.closed, "ack").map(Receipt::ack)
+    }
+
+    /// Refuses it: it is delivered again after `delay` or the subscription's `nack_delay`, or to the next consumer.
+    ///
+    /// With a `delay`, later messages of its key wait for it, as with `max_backoff`.
+    #[pyo3(signature = (delay = None))]
+    fn nack(&self, delay: Option<&Bound<'_, PyAny>>) -> PyResult<()> {
+        nack(self.message.get()?.receipt(), delay)
+    }
+
+    /// Moves it to `Queue.dead_letters` with the first 16 KiB of `reason`, and then acknowledges it.
+    ///
+    /// It doesn't wait. That is durable after the subscription's next `flush` or `close`.
+    fn bury(&self, reason: &Bound<'_, PyAny>) -> PyResult<()> {
+        in_time(self.message.get()?.receipt(), &self.closed, "bury")?.bury(&reason_text(reason)?);
+        Ok(())
     }
 
     fn __repr__(&self, py: Python<'_>) -> PyResult<String> {
@@ -166,26 +212,30 @@ impl Batch {
 
     /// Acknowledges all of them; see `Message.ack`.
     fn ack(&self) -> PyResult<()> {
-        ack(self.receipt.get()?, &self.closed)
+        in_time(self.receipt.get()?, &self.closed, "ack").map(Receipt::ack)
     }
 
     /// Refuses all of them; see `Message.nack`. With `max_redeliveries` they come again in smaller batches.
-    fn nack(&self) -> PyResult<()> {
-        self.receipt.get().map(Receipt::nack)
+    #[pyo3(signature = (delay = None))]
+    fn nack(&self, delay: Option<&Bound<'_, PyAny>>) -> PyResult<()> {
+        nack(self.receipt.get()?, delay)
     }
 
     /// Refuses the messages with these indexes, each by itself. A later `ack` or `nack` is for the others.
     fn nack_rows(&self, rows: &Bound<'_, PyAny>) -> PyResult<()> {
-        let rows = rows
-            .try_iter()
-            .map_err(|_| Argument { name: "rows", value: rows }.wrong_type("an iterable of ints"))?;
-        let rows = rows.map(|row| {
-            // NumPy's and Arrow's integers.
-            let row = row?;
-            let index = if row.is_instance_of::<PyInt>() { None } else { row.call_method0("__index__").ok() };
-            Argument { name: "a row", value: &index.unwrap_or(row) }.integer()
-        });
-        self.receipt.get()?.nack_rows(rows.collect::<PyResult<Vec<usize>>>()?).map_err(exception)
+        self.receipt.get()?.nack_rows(indexes(rows)?).map_err(exception)
+    }
+
+    /// Buries all of them; see `Message.bury`.
+    fn bury(&self, reason: &Bound<'_, PyAny>) -> PyResult<()> {
+        in_time(self.receipt.get()?, &self.closed, "bury")?.bury(&reason_text(reason)?);
+        Ok(())
+    }
+
+    /// Like `nack_rows`, but buries them.
+    fn bury_rows(&self, rows: &Bound<'_, PyAny>, reason: &Bound<'_, PyAny>) -> PyResult<()> {
+        let (rows, reason) = (indexes(rows)?, reason_text(reason)?);
+        in_time(self.receipt.get()?, &self.closed, "bury")?.bury_rows(rows, &reason).map_err(exception)
     }
 
     fn __len__(&self) -> usize {

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
-use pyo3::types::{PyBool, PyDateTime, PyDelta, PyDict, PyInt, PyString};
-use s3mq_queue::{ConsumerBuilder, ProducerBuilder, QueueBuilder, StartAt, SubscriptionBuilder};
+use pyo3::types::{PyBool, PyDateTime, PyDelta, PyDict, PyInt, PyString, PyTuple};
+use s3mq_queue::{ConsumerBuilder, Position, ProducerBuilder, QueueBuilder, StartAt, SubscriptionBuilder};
 use serde::de::{DeserializeOwned, IntoDeserializer};
 use tokio::time::Instant;
 
@@ -52,7 +52,7 @@ impl Argument<'_, '_> {
         seconds.ok_or_else(|| self.wrong_type("seconds or a timedelta"))
     }
 
-    fn duration(&self) -> PyResult<Duration> {
+    pub(crate) fn duration(&self) -> PyResult<Duration> {
         Duration::try_from_secs_f64(self.seconds()?)
             .map_err(|_| self.invalid("give a finite time of 0 s or more"))
     }
@@ -80,6 +80,15 @@ impl Argument<'_, '_> {
             let since_1970 = Duration::from_micros((seconds * 1e6).round() as u64);
             Ok(StartAt::Time(std::time::UNIX_EPOCH + since_1970))
         }
+    }
+
+    /// `None` unless it is a tuple.
+    pub(crate) fn position(&self) -> PyResult<Option<Position>> {
+        let Ok(tuple) = self.value.cast::<PyTuple>() else { return Ok(None) };
+        let (version, file, message) = tuple
+            .extract()
+            .map_err(|_| self.invalid("a Position has a version, a file and a message, each from 0"))?;
+        Ok(Some(Position { version, file, message }))
     }
 
     fn unknown(&self) -> PyErr {
@@ -168,6 +177,7 @@ pub(crate) fn of_subscription(
     Ok(match argument.name {
         "type" => builder.subscription_type(argument.choice()?),
         "nack_delay" => builder.nack_delay(argument.duration()?),
+        "max_backoff" => builder.max_backoff(argument.duration()?),
         "ack_timeout" => builder.ack_timeout(argument.duration()?),
         "max_redeliveries" => builder.max_redeliveries(argument.integer()?),
         "ack_interval" => builder.ack_interval(argument.duration()?),

@@ -12,6 +12,7 @@ use s3mq_queue::{Confirmation, QueueProducer};
 use crate::arrow::Rows;
 use crate::call::Call;
 use crate::errors::{InvalidError, exception};
+use crate::metrics;
 use crate::options::Argument;
 use crate::runtime::Local;
 
@@ -109,6 +110,10 @@ impl Producer {
 
     fn committed(&self) -> PyResult<u64> {
         Ok(self.0.get()?.committed_messages())
+    }
+
+    fn metrics<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        metrics::producer(py, &self.0.get()?.metrics())
     }
 
     fn pending(&self) -> PyResult<u64> {

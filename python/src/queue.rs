@@ -9,6 +9,7 @@ use crate::call::{Call, Value};
 use crate::consumer::{Consumer, Source, Statistics};
 use crate::errors::{exception, wording};
 use crate::message::Position;
+use crate::metrics::by_purpose;
 use crate::options::{self, Argument, apply};
 use crate::producer::Producer;
 use crate::runtime::Local;
@@ -25,6 +26,12 @@ pub(crate) fn open_queue(
     let builder = s3mq_queue::Queue::builder(url).options(storage_options).wording(wording);
     let builder = apply(builder, arguments, options::of_queue)?;
     Call::spawned(async { Ok(Queue(Local::new(builder.open().await?))) })
+}
+
+#[pyfunction]
+pub(crate) fn prometheus_text(py: Python<'_>, queues: Vec<Py<Queue>>) -> PyResult<String> {
+    let queues = queues.iter().map(|queue| queue.get().0.get()).collect::<PyResult<Vec<_>>>()?;
+    Ok(py.detach(|| s3mq_queue::prometheus_text(queues)))
 }
 
 impl Queue {
@@ -70,7 +77,12 @@ impl Queue {
     }
 
     fn seek(&self, name: String, to: &Bound<'_, PyAny>) -> PyResult<Call> {
-        let to = Argument { name: "to", value: to }.start()?;
+        let to = Argument { name: "to", value: to };
+        if let Some(position) = to.position()? {
+            return self
+                .call(|queue| async move { queue.seek_position(&name, position).await.map(Position) });
+        }
+        let to = to.start()?;
         self.call(|queue| async move { queue.seek(&name, to).await.map(Position) })
     }
 
@@ -78,8 +90,7 @@ impl Queue {
         self.call(|queue| async move { queue.delete_subscription(&name).await })
     }
 
-    fn requests(&self) -> PyResult<BTreeMap<String, u64>> {
-        let name = |purpose| serde_json::json!(purpose).as_str().unwrap_or_default().to_owned();
-        Ok(self.0.get()?.requests().rows.iter().map(|row| (name(row.purpose), row.attempts)).collect())
+    fn requests(&self) -> PyResult<BTreeMap<&'static str, u64>> {
+        Ok(by_purpose(&self.0.get()?.requests()))
     }
 }
