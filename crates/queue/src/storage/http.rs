@@ -21,11 +21,10 @@ use aws_smithy_runtime_api::client::runtime_components::RuntimeComponents;
 use aws_smithy_runtime_api::shared::IntoShared;
 use bytes::Bytes;
 use object_store::client::{HttpClient, HttpErrorKind};
-use rand::seq::SliceRandom;
-use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 
 use super::config::{Config, Settings, Trust};
 use super::error::StoreError;
+use super::http_settings::build;
 use super::pool::Pool;
 
 /// Returns the client of a simulated store.
@@ -65,42 +64,6 @@ pub(super) async fn stream_client(
     // Reading the system's certificates takes many milliseconds, and messages may be under way.
     let built = tokio::task::spawn_blocking(move || build(&config, builder)).await;
     built.map_err(|error| StoreError::other(error.to_string()))?
-}
-
-pub(super) fn build(config: &Config, builder: reqwest::ClientBuilder) -> Result<HttpClient, StoreError> {
-    let builder = builder
-        .user_agent(concat!("s3mq/", env!("CARGO_PKG_VERSION")))
-        .connect_timeout(config.connect_timeout())
-        .tls_built_in_root_certs(!config.plain_http())
-        .http1_only()
-        // No compression: the `Content-Length` must be the length of the object.
-        .no_gzip()
-        .no_brotli()
-        .no_zstd()
-        .no_deflate()
-        .no_proxy()
-        // A signed request must not be sent to another host than the endpoint.
-        .redirect(reqwest::redirect::Policy::none())
-        // S3's host name has many addresses: spread the connections over them.
-        .dns_resolver(Arc::new(ShuffledAddresses))
-        .danger_accept_invalid_certs(config.trust == Trust::Anyone);
-    // `Config::resolve` has already checked that they can be read.
-    let authorities = config.trust.authorities().unwrap_or_default();
-    let builder = authorities.into_iter().fold(builder, reqwest::ClientBuilder::add_root_certificate);
-    let client = builder.build().map_err(|error| StoreError::other(super::one_line(&error)))?;
-    Ok(HttpClient::new(client))
-}
-
-struct ShuffledAddresses;
-
-impl Resolve for ShuffledAddresses {
-    fn resolve(&self, name: Name) -> Resolving {
-        Box::pin(async move {
-            let mut addresses: Vec<_> = tokio::net::lookup_host((name.as_str(), 0)).await?.collect();
-            addresses.shuffle(&mut rand::rng());
-            Ok(Box::new(addresses.into_iter()) as Addrs)
-        })
-    }
 }
 
 /// The SDK's own HTTP client, without proxies.

@@ -15,6 +15,7 @@ mod express;
 mod freezes;
 mod hedge;
 mod http;
+mod http_settings;
 mod lake_path;
 mod mismatch;
 mod notifications;

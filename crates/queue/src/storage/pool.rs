@@ -26,7 +26,7 @@ use tokio::task::{JoinSet, spawn_blocking};
 
 use super::config::{Config, Trust};
 use super::error::StoreError;
-use super::http::build;
+use super::http_settings::build;
 
 /// How long a connection of a burst is kept without a request.
 const BURST_IDLE: Duration = Duration::from_secs(2);
