@@ -47,6 +47,7 @@ struct Pipeline {
     offset: f64,
     arrivals: Arrivals,
     random: SmallRng,
+    commits: u64,
     /// When the last batch reached each step.
     closed: f64,
     committing: f64,
@@ -64,6 +65,7 @@ impl Pipeline {
             offset: Share::WHOLE.commit_offset_ns(arrival, (interval * 1e9) as u64) as f64 / 1e9,
             arrivals: Arrivals::new(rate(), messages, arrival, seed, Share::WHOLE),
             random: SmallRng::seed_from_u64(!seed),
+            commits: 0,
             closed: 0.0,
             committing: 0.0,
             committed: 0.0,
@@ -82,6 +84,12 @@ impl Pipeline {
 
     fn end_of_interval(&self, time: f64) -> f64 {
         (((time + self.offset) / self.interval + 1e-6).floor() + 1.0) * self.interval - self.offset
+    }
+
+    /// The queue's pause between polls for a commit that it can't predict. It is short until it has seen three.
+    fn poll_pause(&self) -> f64 {
+        let least = 0.1 * self.interval;
+        if self.commits < 3 { least } else { 0.3_f64.clamp(least, 0.4 * self.interval) }
     }
 
     /// The due times of the next commit's messages, and the commit.
@@ -103,9 +111,10 @@ impl Pipeline {
         self.committing = (ready.max(self.committing) + upload).max(self.committed);
         self.committed = self.committing + self.request(put);
         let hedge_get = at(get, P90).clamp(3.0 * at(get, 0.0), 5.0 * at(get, 0.0));
-        // Commits of an overloaded store come off the beat, and are polled for every tenth of the interval.
-        let unseen =
-            if carries.is_finite() { self.random.random_range(0.0..self.interval / 10.0) } else { 0.0 };
+        // Commits of an overloaded store come off the beat, and so wait for a poll.
+        let pause = self.poll_pause();
+        let unseen = if carries.is_finite() { self.random.random_range(0.0..pause) } else { 0.0 };
+        self.commits += 1;
         self.found = self.found.max(self.committed + unseen) + self.hedged(get, hedge_get);
         self.delivered = self.delivered.max(self.found).max(self.committed + self.hedged(get, hedge_get));
         Some((
