@@ -52,10 +52,9 @@ bench commit_ms="1000" *flags="":
 smoke:
     cargo run --release -- bench --s3-backend embedded --range-start 1000 --range-end 3000 --range-step 1000 --seconds-to-stream 10
 
-# What a message costs each role in instructions and allocations (valgrind); --save compares later runs with this one
+# Count a message's instructions and allocations with valgrind; fails at 2 % more instructions than stored
 bench-code *flags="":
-    cargo build --release --config profile.release.package.s3mq.strip=false
-    scripts/code_cost.py {{flags}}
+    scripts/figures.py code-cost --dry {{flags}}
 
 # Fuzz everything that is read from outside, a minute a target; or one target, for so many seconds. Compiles deltalake once more
 fuzz target="all" seconds="60":

@@ -25,6 +25,7 @@ from benchmarks import (
     bills,
     calibration,
     catch_up,
+    code_cost,
     confidence,
     fleet,
     floor,
@@ -113,6 +114,7 @@ PARTS = {
         servers=(MINIO,),
     ),
     "layers": Part(small.layers, {}, {"seconds": 1}),
+    "code-cost": Part(code_cost.measure, {MEASUREMENTS: code_cost.render}, {"batches": 100, "runs": 3}, {"batches": 2}),
     "calibration": Part(calibration.measure, {MEASUREMENTS: calibration.render}, {"seconds": 4, "repeats": 2}),
     "confidence": Part(confidence.measure, {"docs/confidence.md": confidence.render}),
     "targets": Part(
@@ -206,6 +208,8 @@ def build(names: list[str]) -> Path:
     output(*cargo, *(["--features=kafka"] if has_kafka else []))
     if "layers" in names:
         output(*cargo, "--package=s3mq-layers", "--config=benches/layers/optimized.toml")
+    if "code-cost" in names:
+        output(*cargo, "--package=s3mq-layers", "--bin=s3mq-calls")
     return Path(target_directory(), "release", "s3mq")
 
 

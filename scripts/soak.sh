@@ -13,9 +13,8 @@ step() { printf '\n== %s (%s s)\n' "$*" "$SECONDS"; "$@" || failed+=("$*"); }
 
 python=$(scripts/python-env.sh target/venv)
 
-step env S3MQ_SIMULATION_SEEDS="$seed..$((seed + 3000))" cargo test --release --lib simulation::
-# With symbols, for backtraces and valgrind.
-cargo build --release -p s3mq -p timezones --config profile.release.package.s3mq.strip=false
+step env RUSTC_WORKSPACE_WRAPPER= S3MQ_SIMULATION_SEEDS="$seed..$((seed + 3000))" cargo test --release --lib simulation::
+cargo build --release -p s3mq -p timezones
 chaos() { step "$python" scripts/chaos.py --seed "$seed" --rounds 20 --store both "$@"; }
 chaos
 chaos --together
@@ -24,7 +23,7 @@ step "$python" scripts/timezones_chaos.py --seed "$seed" --rounds 5
 step scripts/with-minio.sh --nodes 4 "$python" scripts/cluster_soak.py
 step "$python" scripts/capacity_check.py
 step "$python" scripts/compare_check.py
-step "$python" scripts/code_cost.py --batches 40
+step "$python" scripts/figures.py code-cost --dry
 step scripts/wheel.sh target/wheels
 step env S3MQ_KILLS=50 S3MQ_SEED="$seed" scripts/test-python.sh target/wheels/*.whl -k killed
 step scripts/semver.sh
@@ -32,6 +31,5 @@ step env RUSTC_WORKSPACE_WRAPPER= cargo test --release -p s3mq --lib five_hundre
 step cargo build --release --features kafka
 step scripts/with-kafka.sh --brokers 3 "$python" scripts/kafka_soak.py killed frozen
 step scripts/with-kafka.sh "$python" scripts/kafka_soak.py distant quota strict
-step cargo clippy --release -p s3mq-code-cost --all-targets -- -D warnings
 
 [ ${#failed[@]} = 0 ] || { printf 'failed: %s\n' "${failed[@]}" >&2; exit 1; }

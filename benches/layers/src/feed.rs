@@ -1,6 +1,8 @@
 //! The source of batches for the raw and the queue loop. It has the schedule and batch boundaries of the producer role, but
 //! not its thread, its records and its timeline.
 
+use std::time::Duration;
+
 use super::job::Job;
 use s3mq::producer::Payload;
 use s3mq_clock::{Timer, monotonic_ns};
@@ -11,6 +13,7 @@ pub(super) struct Feed {
     job: Job,
     payload: Payload,
     start_ns: u64,
+    interval_ns: u64,
     /// The number of the next message.
     next: u64,
     /// When the next batch is closed; only for paced jobs.
@@ -19,12 +22,12 @@ pub(super) struct Feed {
 }
 
 impl Feed {
-    /// Starts the schedule: the first message is due now.
-    pub(super) fn start(job: &Job) -> Self {
-        let start_ns = monotonic_ns();
-        let boundary_ns = start_ns + job.args.commit_interval().as_nanos() as u64;
+    /// Starts the schedule: the first message is due now. A paced job has a batch for each `interval`.
+    pub(super) fn start(job: &Job, interval: Duration) -> Self {
+        let (start_ns, interval_ns) = (monotonic_ns(), interval.as_nanos() as u64);
+        let boundary_ns = start_ns + interval_ns;
         let payload = Payload::new(Some(job.message_bytes()), job.args.message.payload, 1);
-        Self { job: job.clone(), payload, start_ns, next: 0, boundary_ns, timer: Timer::new() }
+        Self { job: job.clone(), payload, start_ns, interval_ns, next: 0, boundary_ns, timer: Timer::new() }
     }
 
     /// Waits until the next batch is closed, and calls `push` with the due time of each of its messages. Returns whether
@@ -37,7 +40,6 @@ impl Feed {
             (before..self.next).for_each(|_| push(&mut self.payload, stamp_us));
         }
         let start_us = self.job.anchor.at_us(self.start_ns);
-        let interval_ns = self.job.args.commit_interval().as_nanos() as u64;
         // The last batch is closed when its last message is due, not at the end of its interval.
         let last_due_ns = self.start_ns + rate.due_us(messages - 1) as u64 * 1_000;
         while self.next == before && self.next < messages {
@@ -47,7 +49,7 @@ impl Feed {
                 push(&mut self.payload, start_us + rate.due_us(self.next));
                 self.next += 1;
             }
-            self.boundary_ns = self.start_ns + (elapsed_ns / interval_ns + 1) * interval_ns;
+            self.boundary_ns = self.start_ns + (elapsed_ns / self.interval_ns + 1) * self.interval_ns;
         }
         before < self.next
     }
@@ -60,7 +62,7 @@ mod tests {
     use s3mq::units::Rate;
 
     async fn batches(job: &Job) -> Vec<Vec<i64>> {
-        let mut feed = Feed::start(job);
+        let mut feed = Feed::start(job, job.args.commit_interval());
         let mut batches = Vec::new();
         loop {
             let mut due = Vec::new();

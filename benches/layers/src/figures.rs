@@ -28,12 +28,12 @@ impl Metric {
         Self::PacedCpuUsPerMessage,
     ];
 
-    pub(super) fn is_of_flood(self) -> bool {
+    pub(super) fn is_from_flood(self) -> bool {
         matches!(self, Self::MessagesPerSecond | Self::CpuUsPerMessage)
     }
 
     /// The value of this metric in a run of its job.
-    pub(super) fn of(self, run: &Outcome, half_interval_us: f64) -> f64 {
+    pub(super) fn value(self, run: &Outcome, half_interval_us: f64) -> f64 {
         let latency = run.latency.as_ref();
         let (p50_us, p99_us) = latency.map_or((0, 0), |latency| (latency.p50_us, latency.p99_us));
         match self {
@@ -63,7 +63,7 @@ impl Row {
     /// The row of `rounds`, which must not be empty. `store_share` returns the time of the store's own round trips for a
     /// batch, as a share of the time that a value stands for. It returns `None` for processor time, since the store uses
     /// none of it, and for a latency that isn't above zero.
-    pub(super) fn of(
+    pub(super) fn new(
         layer: Layer,
         metric: Metric,
         rounds: Vec<f64>,
@@ -103,7 +103,7 @@ impl Comparison {
     /// Two layers are indistinguishable if there was only one round, or if their medians differ by less than the rounds of
     /// either differ among themselves. Then there is no ratio. Nor is there one if a median isn't above zero, as for a
     /// latency below half the interval.
-    pub(super) fn of(upper: &Row, lower: &Row) -> Self {
+    pub(super) fn new(upper: &Row, lower: &Row) -> Self {
         let difference = (upper.median - lower.median).abs();
         let one_round = upper.rounds.len().min(lower.rounds.len()) < 2;
         let indistinguishable = one_round || difference < upper.spread().max(lower.spread());
@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     fn row(metric: Metric, rounds: &[f64], share: f64) -> Row {
-        Row::of(Layer::Raw, metric, rounds.to_vec(), |_| Some(share))
+        Row::new(Layer::Raw, metric, rounds.to_vec(), |_| Some(share))
     }
 
     fn times(rounds: &[f64]) -> Row {
@@ -132,7 +132,7 @@ mod tests {
     }
 
     fn ratio(upper: &Row, lower: &Row) -> Option<f64> {
-        Comparison::of(upper, lower).ratio
+        Comparison::new(upper, lower).ratio
     }
 
     #[test]
@@ -179,7 +179,7 @@ mod tests {
     fn there_is_no_multiple_of_nothing() {
         // A latency that is below half the interval.
         assert_eq!(ratio(&times(&[5.0, 5.0]), &times(&[-1.0, -1.0])), None);
-        assert!(!Comparison::of(&times(&[5.0, 5.0]), &times(&[-1.0, -1.0])).indistinguishable);
+        assert!(!Comparison::new(&times(&[5.0, 5.0]), &times(&[-1.0, -1.0])).indistinguishable);
         assert_eq!(ratio(&times(&[-5.0, -5.0]), &times(&[1.0, 1.0])), None);
         assert_eq!(ratio(&times(&[5.0, 5.0]), &times(&[0.0, 0.0])), None);
     }
@@ -193,16 +193,16 @@ mod tests {
     #[test]
     fn a_comparison_has_a_ratio_or_says_that_there_is_none() {
         let row = |layer, rounds: &[f64], share| {
-            Row::of(layer, Metric::LatencyP50Us, rounds.to_vec(), |_| Some(share))
+            Row::new(layer, Metric::LatencyP50Us, rounds.to_vec(), |_| Some(share))
         };
         let raw = row(Layer::Raw, &[10.0, 11.0], 1.0);
         let queue = row(Layer::Queue, &[20.0, 22.0], 0.1);
         let service = row(Layer::Service, &[19.0, 25.0], 1.0);
-        let queue_to_raw = Comparison::of(&queue, &raw);
+        let queue_to_raw = Comparison::new(&queue, &raw);
         assert_eq!((queue_to_raw.ratio, queue_to_raw.indistinguishable), (Some(2.0), false));
         assert!(!queue_to_raw.store_bound);
-        let service_to_queue = Comparison::of(&service, &queue);
+        let service_to_queue = Comparison::new(&service, &queue);
         assert_eq!((service_to_queue.ratio, service_to_queue.indistinguishable), (None, true));
-        assert!(Comparison::of(&service, &raw).store_bound);
+        assert!(Comparison::new(&service, &raw).store_bound);
     }
 }

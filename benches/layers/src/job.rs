@@ -30,12 +30,21 @@ pub(super) enum Layer {
     Exclusive,
     /// The same with a key-shared subscription. Each message has one of 64 keys.
     KeyShared,
+    /// A `Queue` with an exclusive subscription, and one `send`, `receive` and `ack` for each message.
+    SingleCalls,
 }
 
 impl Layer {
-    pub(super) const COUNT: usize = 6;
-    pub(super) const ALL: [Self; Self::COUNT] =
-        [Self::RawSdk, Self::Raw, Self::Queue, Self::Service, Self::Exclusive, Self::KeyShared];
+    pub(super) const COUNT: usize = 7;
+    pub(super) const ALL: [Self; Self::COUNT] = [
+        Self::RawSdk,
+        Self::Raw,
+        Self::Queue,
+        Self::Service,
+        Self::Exclusive,
+        Self::KeyShared,
+        Self::SingleCalls,
+    ];
 
     /// Whether its figures mean anything in this build. The SDK is optimized only with `optimized.toml`.
     pub(super) fn has_figures(self) -> bool {
@@ -51,6 +60,7 @@ impl Layer {
             Self::Service => "service",
             Self::Exclusive => "exclusive",
             Self::KeyShared => "key_shared",
+            Self::SingleCalls => "single_calls",
         }
     }
 }
@@ -119,7 +129,7 @@ pub(super) struct Outcome {
 }
 
 /// The failure of a run that didn't deliver exactly what was sent, and so has no figures.
-pub(super) fn not_whole(detail: impl Display) -> Failure {
+pub(super) fn incomplete(detail: impl Display) -> Failure {
     Failure { exit: Exit::Lossy, message: format!("it did not deliver what was sent: {detail}") }
 }
 

@@ -13,9 +13,10 @@ mod reading;
 mod report;
 mod rounds;
 mod service;
+mod single_calls;
 
 use std::fmt::Display;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,8 +44,8 @@ const GRACE: Duration = Duration::from_secs(2);
 /// Measure what the queue costs over plain requests, and the roles over the queue
 ///
 /// One process carries the same messages by plain requests of two HTTP clients, by the queue, by the producer and
-/// consumer roles, and by two types of subscription, in interleaved rounds, and compares them; docs/layers.md describes
-/// the method.
+/// consumer roles, by two types of subscription, and by single calls of the library, in interleaved rounds, and compares
+/// them; docs/layers.md describes the method.
 /// With --s3-backend embedded the store is a process of its own. The defaults take a few minutes, and on
 /// two fast cores about 12 GB go through the store, of which it holds one run at a time; what a flood sends grows
 /// with --seconds, the whole with --rounds.
@@ -75,7 +76,7 @@ struct Args {
     #[arg(long, value_name = "MS", default_value_t = 1, value_parser = parse_ms)]
     poll_interval_ms: u64,
 
-    /// Results, as JSON; what the file has as `code_cost` stays in it
+    /// Results, as JSON
     #[arg(long, value_name = "FILE", default_value = "benches/results/layers.json")]
     output: PathBuf,
 
@@ -141,7 +142,6 @@ fn cannot_write(what: &str, error: &dyn Display) -> Failure {
 
 async fn measure_and_store(args: &Arc<Args>) -> Result<Report, Failure> {
     let remote = (!args.is_embedded()).then(|| args.storage.resolve(None)).transpose()?;
-    let code_cost = kept_code_cost(&args.output)?;
     prepare_file(&args.output).map_err(|error| cannot_use("--output", &args.output, &error))?;
 
     let stop = signals::watch(false)?;
@@ -154,7 +154,7 @@ async fn measure_and_store(args: &Arc<Args>) -> Result<Report, Failure> {
         // Closes the store's standard input, which ends it. After the timeout, dropping the handle kills it.
         let _ = timeout(GRACE, own.wait()).await;
     }
-    let report = Report { code_cost, ..measured? };
+    let report = measured?;
 
     let json = serde_json::to_string_pretty(&report).map_err(|error| cannot_write("results", &error))?;
     PartialFile::write_whole(&args.output, format!("{json}\n").as_bytes())
@@ -221,13 +221,4 @@ impl Args {
         }
         if self.is_embedded() { self.storage.refuse_other_store() } else { Ok(()) }
     }
-}
-
-/// The field `code_cost` of the existing results file, if there is one.
-fn kept_code_cost(path: &Path) -> Result<Option<serde_json::Value>, Failure> {
-    if !path.try_exists().unwrap_or(true) {
-        return Ok(None);
-    }
-    let results: serde_json::Value = given_file::read("--output", path, |text| serde_json::from_str(text))?;
-    Ok(results.get("code_cost").cloned())
 }

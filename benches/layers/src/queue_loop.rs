@@ -1,7 +1,7 @@
 //! The loop of `raw_loop.rs` over the queue: append replaces the PUTs, the tail or a subscription replaces the GETs.
 
 use super::feed::Feed;
-use super::job::{Job, Layer, Outcome, not_whole, spawn};
+use super::job::{Job, Layer, Outcome, incomplete, spawn};
 use super::raw_loop::IDLE_TIMEOUT;
 use super::reading::Reading;
 use s3mq::cli::Failure;
@@ -51,7 +51,7 @@ pub(super) async fn run(lake: Lake, job: Job, layer: Layer) -> Result<Outcome, F
 }
 
 async fn write(mut producer: Producer, job: Job, has_keys: bool) -> Result<(), Failure> {
-    let mut feed = Feed::start(&job);
+    let mut feed = Feed::start(&job, job.args.commit_interval());
     let empty = || Batch::with_capacity(job.batch_messages() as usize, job.batch_bytes());
     let mut batch = empty();
     while feed.next(|payload, due_us| push(&mut batch, payload, due_us, has_keys)).await {
@@ -72,12 +72,12 @@ fn push(batch: &mut Batch, payload: &mut Payload, due_us: i64, has_keys: bool) {
 async fn read(mut consumer: Consumer, mut reading: Reading) -> Result<Reading, Failure> {
     loop {
         let Ok(received) = tokio::time::timeout(IDLE_TIMEOUT, consumer.next()).await else {
-            return Err(not_whole("nothing came any more"));
+            return Err(incomplete("nothing came any more"));
         };
         match received? {
             Received::Batch(batch) => reading.read(batch.messages())?,
             Received::End(_) => return Ok(reading),
-            Received::Lost(file) => return Err(not_whole(file.reason)),
+            Received::Lost(file) => return Err(incomplete(file.reason)),
         }
     }
 }
@@ -86,7 +86,7 @@ async fn read(mut consumer: Consumer, mut reading: Reading) -> Result<Reading, F
 async fn read_subscription(mut subscription: Subscription, mut reading: Reading) -> Result<Reading, Failure> {
     loop {
         let Ok(delivery) = tokio::time::timeout(IDLE_TIMEOUT, subscription.receive(usize::MAX)).await else {
-            return Err(not_whole("nothing came any more"));
+            return Err(incomplete("nothing came any more"));
         };
         match delivery? {
             Delivery::Messages(messages) => {
@@ -94,7 +94,7 @@ async fn read_subscription(mut subscription: Subscription, mut reading: Reading)
                 subscription.ack(&messages);
             }
             Delivery::End(_) => break,
-            lost => return Err(not_whole(format!("{lost:?}"))),
+            lost => return Err(incomplete(format!("{lost:?}"))),
         }
     }
     subscription.close().await?;

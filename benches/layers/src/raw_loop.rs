@@ -16,7 +16,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use super::clients::Client;
 use super::feed::Feed;
-use super::job::{Job, Outcome, not_whole, spawn};
+use super::job::{Job, Outcome, incomplete, spawn};
 use super::reading::Reading;
 use s3mq::cli::Failure;
 use s3mq_clock::{Timer, monotonic_ns};
@@ -37,7 +37,7 @@ async fn write(client: Client, job: Job) -> Result<(), Failure> {
     let room = Arc::new(Semaphore::new(job.max_inflight()));
     let (uploads, uploading) = mpsc::channel(job.max_inflight());
     let index = spawn(index(client.clone(), uploading));
-    let mut feed = Feed::start(&job);
+    let mut feed = Feed::start(&job, job.args.commit_interval());
     let mut batch = Vec::with_capacity(job.batch_bytes());
     let mut number = 0u64;
     while feed.next(|payload, due_us| payload.write(due_us, &mut batch)).await {
@@ -74,14 +74,14 @@ async fn index(client: Client, mut uploads: mpsc::Receiver<Upload>) -> Result<()
 async fn read(client: Client, job: Job) -> Result<Reading, Failure> {
     let mut reading = Reading::new(&job);
     let mut data = pin!(data(client, &job));
-    while !reading.is_through() {
+    while !reading.is_complete() {
         let Ok(Some(data)) = tokio::time::timeout(IDLE_TIMEOUT, data.next()).await else {
-            return Err(not_whole("nothing came any more"));
+            return Err(incomplete("nothing came any more"));
         };
         let data = data?;
         let messages = data.chunks_exact(job.message_bytes());
         if !messages.remainder().is_empty() {
-            return Err(not_whole("a data object is cut off"));
+            return Err(incomplete("a data object is cut off"));
         }
         reading.read(messages)?;
     }

@@ -1,6 +1,6 @@
 //! How the raw and the queue loop read messages, and the time window in which this is measured.
 
-use super::job::{Job, Outcome, not_whole};
+use super::job::{Job, Outcome, incomplete};
 use s3mq::cli::Failure;
 use s3mq::consumer::due_us;
 use s3mq::machine::cpu_seconds;
@@ -65,7 +65,7 @@ impl Reading {
                 if messages % MESSAGES_A_CLOCK_READ == 0 {
                     now_us = self.job.anchor.now_us();
                 }
-                let due_us = due_us(message).ok_or_else(|| not_whole("a message has no readable stamp"))?;
+                let due_us = due_us(message).ok_or_else(|| incomplete("a message has no readable stamp"))?;
                 if due_us >= *self.warm_from_us.get_or_insert(due_us + warmup_us) {
                     self.latencies.record(now_us - due_us, 1);
                 }
@@ -83,7 +83,7 @@ impl Reading {
     }
 
     /// Whether all messages of the job have been read.
-    pub(super) fn is_through(&self) -> bool {
+    pub(super) fn is_complete(&self) -> bool {
         self.messages >= self.job.messages
     }
 
@@ -91,7 +91,7 @@ impl Reading {
     pub(super) fn outcome(self) -> Result<Outcome, Failure> {
         let bytes = self.job.messages * self.job.message_bytes() as u64;
         if (self.messages, self.bytes) != (self.job.messages, bytes) {
-            return Err(not_whole(format!(
+            return Err(incomplete(format!(
                 "{} messages of {} bytes in all came, {} of {bytes} were sent",
                 self.messages, self.bytes, self.job.messages
             )));
@@ -109,7 +109,7 @@ impl Reading {
                 let messages_per_second = messages / seconds;
                 Ok(Outcome { seconds, messages_per_second, cpu_us_per_message, latency })
             }
-            _ => Err(not_whole("everything came at once; there is no window to measure")),
+            _ => Err(incomplete("everything came at once; there is no window to measure")),
         }
     }
 }
@@ -143,8 +143,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_whole_is_no_figure() {
-        assert!(!reading(&flood(), &[2, 1]).is_through());
+    fn what_is_incomplete_is_no_figure() {
+        assert!(!reading(&flood(), &[2, 1]).is_complete());
         for batches in [&[2, 1][..], &[2, 3], &[]] {
             let error = reading(&flood(), batches).outcome().unwrap_err();
             assert_eq!(error.exit, Exit::Lossy, "{}", error.message);

@@ -1,7 +1,6 @@
 //! The results file. `schemas/layers.schema.json` describes each field.
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use super::Args;
 use super::figures::{Comparison, Metric, Row};
@@ -23,9 +22,6 @@ pub(super) struct Report {
     pub(super) layers: Vec<Row>,
     /// A row for each pair of layers and metric, in their order.
     pub(super) comparisons: Vec<Comparison>,
-    /// Measured by `scripts/code_cost.py` and kept from the previous results file.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) code_cost: Option<Value>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -71,14 +67,15 @@ pub(super) struct RoundTripRow {
 }
 
 /// The pairs of layers that are compared. They show the cost of the queue, of the whole stack and of the harness, the
-/// difference between the two HTTP clients, and the cost of the two types of subscription.
-const PAIRS: [(Layer, Layer); 6] = [
+/// difference between the two HTTP clients, and the cost of the two types of subscription and of single calls.
+const PAIRS: [(Layer, Layer); 7] = [
     (Layer::Queue, Layer::Raw),
     (Layer::Service, Layer::Raw),
     (Layer::Service, Layer::Queue),
     (Layer::RawSdk, Layer::Raw),
     (Layer::Exclusive, Layer::Queue),
     (Layer::KeyShared, Layer::Queue),
+    (Layer::SingleCalls, Layer::Exclusive),
 ];
 
 /// The outcomes of all rounds of a job, by layer.
@@ -95,7 +92,7 @@ impl Rounds {
 }
 
 impl Report {
-    pub(super) fn of(
+    pub(super) fn new(
         args: &Args,
         store: &Store,
         round_trip: Vec<RoundTripRow>,
@@ -106,10 +103,10 @@ impl Report {
         let small_us = batch_us(&round_trip, paced.job.batch_bytes(), paced.job.batch_bytes());
         let large_us = batch_us(&round_trip, flood.job.batch_bytes(), paced.job.batch_bytes());
         let row = |layer: Layer, metric: Metric| {
-            let runs = if metric.is_of_flood() { flood } else { paced };
+            let runs = if metric.is_from_flood() { flood } else { paced };
             let runs = runs.outcomes[layer as usize].iter();
-            let rounds = runs.map(|run| metric.of(run, half_interval_us)).collect();
-            Row::of(layer, metric, rounds, |median| match metric {
+            let rounds = runs.map(|run| metric.value(run, half_interval_us)).collect();
+            Row::new(layer, metric, rounds, |median| match metric {
                 Metric::MessagesPerSecond => Some(large_us * median / (args.batch_messages as f64 * 1e6)),
                 Metric::CpuUsPerMessage | Metric::PacedCpuUsPerMessage => None,
                 _ => (median > 0.0).then(|| small_us / median),
@@ -118,7 +115,7 @@ impl Report {
         let layers = Layer::ALL.map(|layer| Metric::ALL.map(|metric| row(layer, metric)));
         let compare_all = |(upper, lower): (Layer, Layer)| {
             let (upper, lower) = (&layers[upper as usize], &layers[lower as usize]);
-            std::iter::zip(upper, lower).map(|(upper, lower)| Comparison::of(upper, lower))
+            std::iter::zip(upper, lower).map(|(upper, lower)| Comparison::new(upper, lower))
         };
         Self {
             build: Build {
@@ -157,7 +154,6 @@ impl Report {
                 .flat_map(compare_all)
                 .collect(),
             layers: layers.into_iter().flatten().filter(|row| row.layer.has_figures()).collect(),
-            code_cost: None,
         }
     }
 }

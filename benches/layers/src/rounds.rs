@@ -7,7 +7,7 @@ use super::clients::Client;
 use super::job::{Job, Layer, Outcome};
 use super::page::ms;
 use super::report::{Report, RoundTripRow, Rounds};
-use super::{Args, queue_loop, raw_loop, service};
+use super::{Args, queue_loop, raw_loop, service, single_calls};
 use s3mq::cli::{Failure, say};
 use s3mq::units::grouped;
 use s3mq_clock::Anchor;
@@ -32,7 +32,7 @@ pub(super) async fn measure(args: &Arc<Args>, store: &Store) -> Result<Report, F
     let flood = bench.flood().await?;
     let paced = bench.rounds("paced", bench.paced()).await?;
     round_trips.extend(bench.round_trips("after").await?);
-    Ok(Report::of(args, store, round_trips, &flood, &paced))
+    Ok(Report::new(args, store, round_trips, &flood, &paced))
 }
 
 struct Bench<'a> {
@@ -148,6 +148,7 @@ impl Bench<'_> {
                 queue_loop::run(lake.clone(), job, layer).await
             }
             Layer::Service => service::run(lake.clone(), job).await,
+            Layer::SingleCalls => single_calls::run(lake.clone(), job).await,
         };
         let outcome = outcome.map_err(|Failure { exit, message }| Failure {
             exit,

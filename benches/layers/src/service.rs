@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
-use super::job::{Job, Outcome, not_whole, spawn};
+use super::job::{Job, Outcome, incomplete, spawn};
 use super::raw_loop::IDLE_TIMEOUT;
 use super::reading::Reading;
 use s3mq::CancellationToken;
@@ -39,7 +39,7 @@ pub(super) async fn run(lake: Lake, job: Job) -> Result<Outcome, Failure> {
     let ((received, reading), sent) = tokio::try_join!(consumer, producer)?;
     let counts = (received.received, sent.summary.committed);
     if counts != (job.messages, job.messages) || !received.is_whole() {
-        return Err(not_whole(format!(
+        return Err(incomplete(format!(
             "{} messages came, {} were committed, {} lost, {} were to be sent",
             received.received,
             sent.summary.committed,

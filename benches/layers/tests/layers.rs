@@ -16,13 +16,14 @@ use tempfile::TempDir;
 
 const SMALL: &str = "--rounds 1 --seconds 0.2 --rate 2000 --batch-messages 500 --output results/layers.json";
 /// Without `raw_sdk`, since the tests' build doesn't optimize the SDK.
-const LAYERS: [&str; 5] = ["raw", "queue", "service", "exclusive", "key_shared"];
-const PAIRS: [[&str; 2]; 5] = [
+const LAYERS: [&str; 6] = ["raw", "queue", "service", "exclusive", "key_shared", "single_calls"];
+const PAIRS: [[&str; 2]; 6] = [
     ["queue", "raw"],
     ["service", "raw"],
     ["service", "queue"],
     ["exclusive", "queue"],
     ["key_shared", "queue"],
+    ["single_calls", "exclusive"],
 ];
 const METRICS: [&str; 6] = [
     "messages_per_second",
@@ -102,11 +103,10 @@ fn every_layer_has_every_figure_and_every_pair_its_verdict() {
     assert!(job["message_bytes"] == 17 && job["rounds"] == 1 && job["rate"] == 2000.0, "{job}");
     let whole_batches = job["flood_messages"].as_u64().unwrap().is_multiple_of(500);
     assert!(whole_batches, "{job}");
-    assert!(results.get("code_cost").is_none(), "a cost that nobody measured");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_not_measured_here_is_carried_over_and_the_page_is_made_anew() {
+async fn only_its_own_objects_are_deleted_and_the_page_is_rewritten() {
     let server = Server::start(s3mq_server::Config::in_memory("s3mq")).await.unwrap();
     let keys = server.credentials();
     let on_the_store = |layers: &mut Layers| {
@@ -133,16 +133,13 @@ async fn what_is_not_measured_here_is_carried_over_and_the_page_is_made_anew() {
     assert_eq!(store.objects().get(&theirs).await.unwrap().bytes().await.unwrap(), "theirs");
     store.objects().delete(&theirs).await.unwrap();
 
-    let mut with_cost = layers.results();
-    with_cost["code_cost"] = serde_json::json!({"messages": [1, 2, 3], "deep": {"er": 0.25}});
-    fs::write(layers.directory.path().join("results/layers.json"), with_cost.to_string()).unwrap();
-    let marks = include_str!("../../../docs/layers.md").lines().filter(|line| line.starts_with("<!-- "));
+    let marks =
+        include_str!("../../../docs/layers.md").lines().filter(|line| line.starts_with("<!-- ")).take(2);
     let page: Vec<_> = ["before"].into_iter().chain(marks).chain(["after", ""]).collect();
     fs::write(layers.directory.path().join("page.md"), page.join("\n")).unwrap();
 
     layers.command.arg("--page=page.md");
     layers.run(0);
-    assert_eq!(layers.results()["code_cost"], with_cost["code_cost"]);
     let page = layers.read("page.md");
     assert!(page.starts_with("before\n<!-- ") && page.ends_with("\n<!-- end -->\nafter\n"), "{page}");
     assert!(page.contains("| `queue` to `raw` | indistinguishable"), "{page}");
