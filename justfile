@@ -85,8 +85,9 @@ spark: build
 
 # The tests of the Kafka transport, on a broker of their own; needs Java 17 and Maven
 test-kafka:
-    scripts/test-kafka-units.sh
-    python=$(scripts/python-env.sh target/venv) && S3MQ_TEST_PYTHON=$python scripts/with-kafka.sh cargo test --release --features kafka --test kafka -- --include-ignored
+    cargo test-kafka --lib kafka::
+    python=$(scripts/python-env.sh target/venv) && S3MQ_TEST_PYTHON=$python scripts/with-kafka.sh cargo test-kafka --test kafka -- --include-ignored
+    cargo build --release
 
 # Apply deploy/kubernetes to a real API server, and run its Pods as local processes; needs etcd and Kubernetes' servers
 kubernetes: build
