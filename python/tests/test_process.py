@@ -65,7 +65,8 @@ def test_timeouts_and_cancellations_end_such_waits_too(python: Run) -> None:
     assert (code, printed) == (0, 3 * "timeout\n" + "True\n") and "exits before all is closed" in complaints
 
 
-def test_a_signal_handler_may_close_what_the_main_thread_waits_for(python: Run) -> None:
+def test_a_signal_handler_may_close_what_the_main_thread_waits_for(python: Run, queue: s3mq.Queue) -> None:
+    queue.producer().close()  # Without a table, the subscription would warn.
     process = python("""
         import s3mq
         with s3mq.Queue("orders").subscribe("billing") as billing:
