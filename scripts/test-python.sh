@@ -20,6 +20,8 @@ with s3mq.testing.Store() as store, store.queue().producer() as producer, store.
     producer.send_batch(consumer.poll_batch())
 assert producer.committed == 2'
 
-install --constraint "$root/python/tests/requirements.txt" mypy pyarrow pytest eventlet gevent pandas polars
+# Compiling all of them would take longer than the tests that use them.
+install --no-compile --constraint "$root/python/tests/requirements.txt" mypy pyarrow pytest \
+  celery eventlet fastapi flask gevent gunicorn pandas polars uvicorn
 PATH=$work/venv/bin python -m mypy.stubtest s3mq._native
 PATH=$work/venv/bin python -B -m pytest -p no:cacheprovider "$root/python/tests" "${@:2}"

@@ -1,6 +1,7 @@
 """The tests run against the installed package: scripts/test-python.sh."""
 
 import os
+import re
 import subprocess
 import sys
 import sysconfig
@@ -29,6 +30,12 @@ def rule(action: str, key: str, method: str = "PUT") -> str:
 
 # The table is created, and no message is ever committed.
 STALL = rule("action = 'stall'", "*01.json")
+
+
+def snippets(page: str, *, of_servers: bool = False) -> list[str]:
+    """The Python code of a page. That of a server begins with its command, in a comment."""
+    found = re.findall(r"^```python\n(.*?)^```", (ROOT / page).read_text(), re.MULTILINE | re.DOTALL)
+    return [code for code in found if code.startswith(("# uvicorn", "# gunicorn", "# celery")) == of_servers]
 
 
 def send(queue: s3mq.Queue, *messages: str) -> None:

@@ -1,13 +1,12 @@
 """The code of the manual, the example service, and the command in the wheel."""
 
 import json
-import re
 import signal
 import sys
 from functools import partial
 
 import pytest
-from conftest import COMMAND, ROOT, Run, end, line, receive, send
+from conftest import COMMAND, ROOT, Run, end, line, receive, send, snippets
 
 import s3mq
 from s3mq.testing import Store
@@ -27,9 +26,8 @@ SNIPPETS = {
 
 @pytest.mark.parametrize("page", SNIPPETS)
 def test_the_snippets_run(page: str, python: Run, store: Store) -> None:
-    snippets = re.findall(r"^```python\n(.*?)^```", (ROOT / page).read_text(), re.MULTILINE | re.DOTALL)
     send(store.queue("orders0"), "for the snippet that only receives")
-    processes = [python(code.replace("/orders", f"/orders{number}")) for number, code in enumerate(snippets)]
+    processes = [python(code.replace("/orders", f"/orders{number}")) for number, code in enumerate(snippets(page))]
     for process, (printed, goes_on) in zip(processes, SNIPPETS[page], strict=True):
         assert printed in iter(partial(line, process), ""), end(process)
         if goes_on:
