@@ -4,7 +4,7 @@
 # usage: scripts/lint-python.sh VIRTUAL_ENVIRONMENT
 set -euo pipefail
 python=$(scripts/python-env.sh "${1:?usage: lint-python.sh VIRTUAL_ENVIRONMENT}" ruff==0.17.8 \
-  --constraint python/tests/requirements.txt confluent-kafka maturin mypy pyarrow pytest)
+  --constraint python/tests/requirements.txt confluent-kafka fastapi maturin mypy pyarrow pytest)
 "$python" -m ruff check --no-cache
 files=$("$python" -m ruff check --show-files | grep '\.pyi\?$' | grep -v "^$(pwd -P)/python/tests/")
 mypy() { tr '\n' '\0' | xargs -0 "$python" -m mypy --strict --cache-dir=/dev/null "$@"; }

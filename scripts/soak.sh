@@ -26,6 +26,7 @@ step "$python" scripts/compare_check.py
 step "$python" scripts/figures.py code-cost --dry
 step scripts/wheel.sh target/wheels
 step env S3MQ_KILLS=50 S3MQ_SEED="$seed" scripts/test-python.sh target/wheels/*.whl -k killed
+step env S3MQ_SHOP_ROUNDS=5 S3MQ_SHOP_STORE=minio S3MQ_SEED="$seed" scripts/test-python.sh target/wheels/*.whl -k shop
 step scripts/semver.sh
 step env RUSTC_WORKSPACE_WRAPPER= cargo test --release -p s3mq --lib five_hundred_workers -- --ignored
 step cargo build --release --features kafka
