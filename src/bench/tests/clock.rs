@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+pub(super) const STEP: Duration = Duration::from_millis(1);
 /// How often the sockets are served in a step. That is enough for a small request on a new connection, and its answer.
 const TURNS: usize = 6;
 /// How long a turn waits for busy threads, which may be waiting for a socket.
@@ -19,7 +20,7 @@ const MAX_WAITS: usize = 300_000;
 
 /// Runs `work` on a runtime of its own.
 pub(super) fn run<T>(work: impl Future<Output = T>) -> T {
-    run_in_steps(Duration::from_millis(1), work)
+    run_in_steps(STEP, work)
 }
 
 /// Longer steps are as many times cheaper, for minutes in which little happens.

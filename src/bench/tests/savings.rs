@@ -13,7 +13,7 @@ const TOLERANCE: f64 = 0.15;
 
 /// On a store whose requests take about as long as those of S3 Standard.
 fn bench(rate: u32, flags: &str) -> Bench {
-    let bench = Bench::at(rate, &format!("--seconds-to-stream 30 {flags}"));
+    let bench = Bench::at(rate, &format!("--seconds-to-stream 30 {flags}")).in_long_steps();
     bench.delaying("PUT", "*", 50).delaying("GET", "*.parquet", 20)
 }
 

@@ -17,13 +17,20 @@ pub(super) struct Bench {
     pub(super) info: RunInfo,
     pub(super) payload_path: Option<PathBuf>,
     rules: String,
+    step: Duration,
 }
 
 impl Bench {
     pub(super) fn at(rate: u32, flags: &str) -> Self {
         // Checkpoints are made by processes.
         let info = info_of(&format!("--checkpoint-interval 0 {flags}"));
-        Self { rate: rate.to_string().parse().unwrap(), info, payload_path: None, rules: String::new() }
+        let rate = rate.to_string().parse().unwrap();
+        Self { rate, info, payload_path: None, rules: String::new(), step: clock::STEP }
+    }
+
+    /// For a long run whose requests count, and not its latencies.
+    pub(super) fn in_long_steps(self) -> Self {
+        Self { step: 5 * clock::STEP, ..self }
     }
 
     /// Adds a fault rule. Its times count from about 50 ms before the first message is due.
@@ -51,7 +58,7 @@ impl Bench {
 
     /// Runs it to its end, which it must reach.
     pub(super) fn run(&self) -> Finished {
-        let (steps, error, failures) = clock::run(self.sweep());
+        let (steps, error, failures) = clock::run_in_steps(self.step, self.sweep());
         assert!(error.is_empty(), "{error}: {failures:?}");
         let file: Value = serde_json::from_slice(&output::rate_json(&self.info, &steps[0])).unwrap();
         Finished {
@@ -64,7 +71,7 @@ impl Bench {
 
     /// Runs it until all roles have ended. Returns those that failed.
     pub(super) fn failures(&self) -> Vec<Failed> {
-        clock::run(self.sweep()).2
+        clock::run_in_steps(self.step, self.sweep()).2
     }
 
     /// Starts the store.
