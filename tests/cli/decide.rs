@@ -221,7 +221,7 @@ fn auto_ends_a_rate_early_and_its_files_give_its_interval() {
 
 #[test]
 fn without_an_objective_nothing_is_met() {
-    let tune = s3mq("tune --rate 100 --seconds-to-stream 1 --commit-intervals 100,500,500 --quiet")
+    let tune = s3mq("tune --rate 100 --seconds-to-stream 4 --commit-intervals 100,500,500 --quiet")
         .arg("--prices=own-machines=4x0.35")
         .run();
     tune.exits(0).check(!tune.stdout.contains(" met") && !tune.stdout.contains("meets"), "something is met");
