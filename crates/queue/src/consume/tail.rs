@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::consumer::ConsumerOptions;
-use super::discovery::{Asked, Prefetched, Schedule};
+use super::discovery::{Prefetched, RequestTimes, Schedule};
 use crate::error::CoreError;
 use crate::log::backlog::{Backlog, MIN_BACKLOG};
 use crate::log::cleaned::held_no_message;
@@ -78,7 +78,7 @@ const PROBES: u32 = 16;
 const PROBES_AT_ONCE: usize = 4;
 
 /// What the log has if the awaited version wasn't there.
-enum Beyond {
+enum LogProbe {
     Nothing,
     Awaited(Bytes),
     /// The next version has to be requested again: the store doesn't return it yet, or it is a later one now.
@@ -158,7 +158,7 @@ impl Tail {
                 Ok(answer) => answer,
                 Err(error) => return Err(self.what_is_lost(version, error).await),
             };
-            let asked = Asked { at_ns, answered_ns: monotonic_ns() };
+            let asked = RequestTimes { at_ns, answered_ns: monotonic_ns() };
             if let Some(bytes) = answer {
                 let (version, entry) = self.found(version, bytes).await?;
                 self.schedule.hit(version, &entry, asked, was_overtaken);
@@ -169,16 +169,16 @@ impl Tail {
             self.found_at_once = 0;
             if self.is_asked || Instant::now() >= self.check_at {
                 match self.look_beyond().await? {
-                    Beyond::Awaited(bytes) => {
+                    LogProbe::Awaited(bytes) => {
                         let (version, entry) = self.found(version, bytes).await?;
                         self.schedule.passed(version, &entry);
                         return Ok(Some((version, entry)));
                     }
-                    Beyond::Nothing if std::mem::take(&mut self.is_asked) => {
+                    LogProbe::Nothing if std::mem::take(&mut self.is_asked) => {
                         self.same_as_read().await?;
                         return Ok(None);
                     }
-                    Beyond::Nothing | Beyond::Late => {}
+                    LogProbe::Nothing | LogProbe::Late => {}
                 }
             }
         }
@@ -271,7 +271,7 @@ impl Tail {
     }
 
     /// Looks for the awaited version and later ones in a listing of the log, or by requesting them.
-    async fn look_beyond(&mut self) -> Result<Beyond, CoreError> {
+    async fn look_beyond(&mut self) -> Result<LogProbe, CoreError> {
         let awaited = self.next;
         // The latest version that is known to have existed. It is there unless the log was cleaned or replaced.
         let known = self.read.as_ref().map(|(read, _)| *read).max(self.opened);
@@ -290,14 +290,14 @@ impl Tail {
             return Err(self.lake.made_anew(known));
         }
         if found.iter().all(|&version| version < awaited) {
-            return Ok(Beyond::Nothing);
+            return Ok(LogProbe::Nothing);
         }
         if let Some(bytes) = self.lake.read_listed_entry(awaited).await? {
-            return Ok(Beyond::Awaited(bytes));
+            return Ok(LogProbe::Awaited(bytes));
         }
         let Some(&later) = found.iter().find(|&&version| version > awaited) else {
             if !self.is_asked {
-                return Ok(Beyond::Late);
+                return Ok(LogProbe::Late);
             }
             let detail =
                 format!("GET of version {awaited} failed: the store lists it and says that it isn't there");
@@ -311,7 +311,7 @@ impl Tail {
         let later = listed.iter().copied().find(|&version| version > awaited).unwrap_or(later).min(later);
         let later = self.lake.first_of_run(later).await?;
         if later <= awaited {
-            return Ok(Beyond::Late);
+            return Ok(LogProbe::Late);
         }
         match listed.first() {
             // Without a beginning, these are the remains of a deleted table.
@@ -323,7 +323,7 @@ impl Tail {
                     return Err(CoreError::CleanedAway { gone, oldest: later });
                 }
                 self.next = later;
-                Ok(Beyond::Late)
+                Ok(LogProbe::Late)
             }
             _ => Err(CoreError::Gap { missing: awaited..=later - 1, next: later }),
         }

@@ -30,7 +30,7 @@ pub(super) use watch::Watch;
 /// A lease is renewed this many times in its duration.
 pub(super) const RENEWALS: u32 = 3;
 /// How often a waiting process reads a lease in its duration.
-const LOOKS: u32 = 30;
+const POLLS_PER_LEASE: u32 = 30;
 /// The longest pause of a process that waits for another to give something up. A long lease must only make a crash slow.
 pub(super) const POLL: Duration = Duration::from_secs(1);
 /// PUTs until it is clear that the store ignores conditions, or refuses all of them.
@@ -221,7 +221,7 @@ impl<T: LeaseState> LeaseObject<T> {
                                     "{holder} doesn't renew the lease {key}; it ends in {left_s:.0} s"
                                 );
                             }
-                            sleep(left.min(record.duration() / LOOKS).min(POLL)).await;
+                            sleep(left.min(record.duration() / POLLS_PER_LEASE).min(POLL)).await;
                             continue;
                         }
                         if refused == 0 {

@@ -84,7 +84,7 @@ impl StoreStalls {
 
 /// Marks a request that waits for an answer, until this is dropped.
 #[derive(Debug)]
-pub(super) struct Asking<'a>(&'a Availability);
+pub(super) struct PendingRequest<'a>(&'a Availability);
 
 impl Availability {
     /// Calls `use_it` with the time, and the state without the freezes up to then.
@@ -99,9 +99,9 @@ impl Availability {
 
     /// Marks a request that waits for an answer from now on. Meanwhile its caller must [`sleep`](Self::sleep), or the wait
     /// is taken for a freeze.
-    pub(super) fn ask(&self) -> Asking<'_> {
+    pub(super) fn ask(&self) -> PendingRequest<'_> {
         self.with_state(State::ask);
-        Asking(self)
+        PendingRequest(self)
     }
 
     /// Sleeps, and shows meanwhile that this process runs.
@@ -170,7 +170,7 @@ impl Availability {
     }
 }
 
-impl Drop for Asking<'_> {
+impl Drop for PendingRequest<'_> {
     fn drop(&mut self) {
         self.0.with_state(State::leave);
     }

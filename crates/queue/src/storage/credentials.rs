@@ -15,7 +15,7 @@ use object_store::CredentialProvider;
 use object_store::aws::AwsCredential;
 use parking_lot::Mutex;
 
-use self::login::{Login, Turn};
+use self::login::{Login, RenewalLock};
 use super::config::{Config, Credentials, Settings, login_command};
 use super::error::{Cause, StoreError};
 use super::error_text::chain;
@@ -141,11 +141,11 @@ fn fits_headers(texts: &[&str]) -> Result<(), StoreError> {
 }
 
 impl Source {
-    async fn turn(&self) -> Option<Turn> {
+    async fn turn(&self) -> Option<RenewalLock> {
         self.login.as_ref()?.turn().await
     }
 
-    async fn fetch(&self, turn: Option<Turn>) -> Result<Held, StoreError> {
+    async fn fetch(&self, turn: Option<RenewalLock>) -> Result<Held, StoreError> {
         let given = match self.login {
             Some(_) => login::ask(self.provider.clone(), turn).await,
             None => self.provider.provide_credentials().await,

@@ -1,7 +1,7 @@
 //! The HTTP clients of both S3 clients. They connect to the endpoint directly, without the environment's proxies, and trust
 //! the same certificates. The SDK's own HTTP client, which `just layers` compares, can't skip the check of a certificate.
 //! So it is used only with the system's certificate authorities; otherwise the SDK sends through the same kind of HTTP
-//! client as `object_store` ([`Borrowed`]).
+//! client as `object_store` ([`SdkAdapter`]).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -46,7 +46,7 @@ pub(super) fn clients(config: &Config) -> Result<(HttpClient, SharedHttpClient),
     let pool = Pool::shared(config)?;
     let of_sdk = match config.trust {
         Trust::System => pool.of_sdk.get_or_init(direct).clone(),
-        Trust::Also(_) | Trust::Anyone => Borrowed(pool.clone().client()).into_shared(),
+        Trust::Also(_) | Trust::Anyone => SdkAdapter(pool.clone().client()).into_shared(),
     };
     Ok((pool.client(), of_sdk))
 }
@@ -79,15 +79,15 @@ fn direct() -> SharedHttpClient {
 
 /// Lets the SDK send through an HTTP client of `object_store`.
 #[derive(Clone, Debug)]
-struct Borrowed(HttpClient);
+struct SdkAdapter(HttpClient);
 
-impl SdkHttpClient for Borrowed {
+impl SdkHttpClient for SdkAdapter {
     fn http_connector(&self, _: &HttpConnectorSettings, _: &RuntimeComponents) -> SharedHttpConnector {
         SharedHttpConnector::new(self.clone())
     }
 }
 
-impl SdkHttpConnector for Borrowed {
+impl SdkHttpConnector for SdkAdapter {
     fn call(&self, request: HttpRequest) -> HttpConnectorFuture {
         let client = self.0.clone();
         HttpConnectorFuture::new(async move {

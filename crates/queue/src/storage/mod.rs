@@ -97,9 +97,9 @@ pub struct Store {
 
 /// Hands `object_store` an HTTP client that is already built.
 #[derive(Debug)]
-struct Connected(HttpClient);
+struct PrebuiltConnector(HttpClient);
 
-impl HttpConnector for Connected {
+impl HttpConnector for PrebuiltConnector {
     fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
         Ok(self.0.clone())
     }
@@ -144,7 +144,7 @@ impl Store {
             // The client's own retries are off: `retry` does them.
             .with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() })
             .with_allow_http(config.plain_http())
-            .with_http_connector(Connected(client));
+            .with_http_connector(PrebuiltConnector(client));
         let endpoint = config.endpoint.as_ref().map(|url| url.as_str().trim_end_matches('/'));
         if let Some(endpoint) = config.bucket_endpoint() {
             builder = builder.with_endpoint(endpoint);

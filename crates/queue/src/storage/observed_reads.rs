@@ -33,7 +33,7 @@ pub(crate) struct ObservedReads {
 /// Objects that were read once and will be read once more.
 #[derive(Debug, Default)]
 struct Kept {
-    objects: HashMap<Path, Whole>,
+    objects: HashMap<Path, CachedObject>,
     bytes: usize,
 }
 
@@ -42,15 +42,15 @@ const MAX_KEPT_BYTES: usize = 64 << 20;
 
 /// An object that was read whole.
 #[derive(Clone, Debug)]
-pub(super) struct Whole {
+pub(super) struct CachedObject {
     pub meta: ObjectMeta,
     pub range: Range<u64>,
     pub attributes: Attributes,
     pub body: Bytes,
 }
 
-impl From<Whole> for GetResult {
-    fn from(Whole { meta, range, attributes, body }: Whole) -> Self {
+impl From<CachedObject> for GetResult {
+    fn from(CachedObject { meta, range, attributes, body }: CachedObject) -> Self {
         let payload = GetResultPayload::Stream(stream::iter([Ok(body)]).boxed());
         Self { payload, meta, range, attributes }
     }
@@ -72,7 +72,7 @@ impl ObservedReads {
     }
 
     /// Shows an object to the observer, and keeps it if the observer says so.
-    pub(super) fn note(&self, location: Path, read: &Whole) {
+    pub(super) fn note(&self, location: Path, read: &CachedObject) {
         if !self.observer.read(&location, &read.body) {
             return;
         }
@@ -81,19 +81,19 @@ impl ObservedReads {
             kept.bytes += read.body.len();
             // A copy, since the body may be a slice of a larger buffer and would keep all of it in memory.
             let body = Bytes::copy_from_slice(&read.body);
-            let before = kept.objects.insert(location, Whole { body, ..read.clone() });
+            let before = kept.objects.insert(location, CachedObject { body, ..read.clone() });
             kept.bytes -= before.map_or(0, |before| before.body.len());
         }
     }
 
     /// Returns an object that needn't be fetched: a provided one or a kept one. A kept object is returned only once.
-    pub(super) fn take(&self, location: &Path) -> Option<Whole> {
+    pub(super) fn take(&self, location: &Path) -> Option<CachedObject> {
         if let Some(body) = self.known.lock().remove(location) {
             let size = body.len() as u64;
             let last_modified = Default::default();
             let meta =
                 ObjectMeta { location: location.clone(), last_modified, size, e_tag: None, version: None };
-            let known = Whole { meta, range: 0..size, attributes: Attributes::default(), body };
+            let known = CachedObject { meta, range: 0..size, attributes: Attributes::default(), body };
             self.note(location.clone(), &known);
             return Some(known);
         }

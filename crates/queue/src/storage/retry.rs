@@ -33,7 +33,7 @@ use super::availability::{Availability, AvailableTime, WARN_AFTER};
 use super::config::Settings;
 use super::connection::ConnectionState;
 use super::mismatch::Mismatch;
-use super::observed_reads::{ObservedReads, Whole};
+use super::observed_reads::{CachedObject, ObservedReads};
 use super::outcome::{OUTCOME, Outcome, RequestFailed, is_not_now, note, noting, one_line, refusal};
 use super::remedy::Remedy;
 use crate::random;
@@ -115,7 +115,7 @@ impl RetryingStore {
             let body = result.bytes().await.inspect_err(|_| {
                 let _ = OUTCOME.try_with(|noted| noted.borrow_mut().is_cut_off = true);
             })?;
-            let read = Whole { meta, range, attributes, body };
+            let read = CachedObject { meta, range, attributes, body };
             if let Some(reads) = reads {
                 reads.note(location, &read);
             }

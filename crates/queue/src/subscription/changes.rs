@@ -16,7 +16,7 @@ use super::state::State;
 use crate::lease::{LeaseObject, POLL};
 
 /// How often a member looks at the assignment during a lease, at least.
-pub(super) const LOOKS: u32 = 6;
+pub(super) const POLLS_PER_LEASE: u32 = 6;
 /// The pause between two looks is the time since the last change divided by this, and at least [`MIN_PAUSE`].
 const BACKOFF: u32 = 4;
 const MIN_PAUSE: Duration = Duration::from_millis(100);
@@ -84,7 +84,11 @@ impl Changes {
                 self.members_changed();
             }
         }
-        let longest = if is_handing_over { POLL.min(self.lease / LOOKS) } else { self.lease / LOOKS };
+        let longest = if is_handing_over {
+            POLL.min(self.lease / POLLS_PER_LEASE)
+        } else {
+            self.lease / POLLS_PER_LEASE
+        };
         let pause = (self.changed_at.elapsed() / BACKOFF).max(MIN_PAUSE).min(longest);
         let due = Instant::now() + pause;
         while self.read_at + POLL < due {

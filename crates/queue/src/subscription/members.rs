@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::binding::open_if_there;
-use super::changes::{Changes, LOOKS};
+use super::changes::{Changes, POLLS_PER_LEASE};
 use super::directory::{cursor_object, holder, member_ids, member_object, register};
 use super::handle::SubscriptionHandle;
 use super::slots::{Slot, SlotRecord};
@@ -37,7 +37,7 @@ impl SubscriptionOptions {
     pub(crate) fn requests_a_second(&self, consumers: u16) -> [f64; 3] {
         let consumers = f64::from(consumers);
         let [lease, ack, poll] = [self.lease, self.ack_interval, POLL].map(|time| time.as_secs_f64());
-        let (renewals, looks) = (f64::from(RENEWALS) / lease, f64::from(LOOKS) / lease);
+        let (renewals, looks) = (f64::from(RENEWALS) / lease, f64::from(POLLS_PER_LEASE) / lease);
         let saves = renewals.max(1.0 / ack);
         match self.subscription_type {
             SubscriptionType::Exclusive => [saves, 0.0, 0.0],

@@ -16,7 +16,7 @@ use uuid::Uuid;
 use self::late::LONG_PAUSE;
 use super::access::Access;
 use super::checkpoint::RecentEntries;
-use super::identity::{Witness, check_entry, names_the_table};
+use super::identity::{IdentityCheck, check_entry, names_the_table};
 use crate::error::CoreError;
 use crate::log::backlog::Backlog;
 use crate::log::data_files::store_again_if_old;
@@ -99,7 +99,7 @@ pub(crate) struct Committer {
     was_paused: bool,
     /// How old `tip_seen` may be when a PUT is sent.
     stale_after: Duration,
-    witness: Witness,
+    witness: IdentityCheck,
     /// The latest entry that we committed.
     own: Bytes,
     /// How long one version is tried, not counting outages of the store.
@@ -144,7 +144,7 @@ impl Committer {
             tip_seen,
             was_paused: false,
             stale_after: TIP_MAY_BE_STALE,
-            witness: Witness::new(tip, tip_seen),
+            witness: IdentityCheck::new(tip, tip_seen),
             own: Bytes::new(),
             timeout,
             others: 0.0,

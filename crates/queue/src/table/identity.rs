@@ -68,7 +68,7 @@ pub(crate) async fn mark_remains(lake: &Lake) {
 /// An entry that shows that a writer's table is still there. The writer's latest commit wouldn't: it may have been made
 /// after the deletion.
 #[derive(Debug)]
-pub(crate) struct Witness {
+pub(crate) struct IdentityCheck {
     version: u64,
     /// Its bytes, if they don't name the table.
     known: Option<Bytes>,
@@ -77,7 +77,7 @@ pub(crate) struct Witness {
     running: JoinSet<Result<Self, CoreError>>,
 }
 
-impl Witness {
+impl IdentityCheck {
     /// A version that the table had when it was opened.
     pub(crate) fn new(version: u64, opened: Instant) -> Self {
         Self { version, known: None, checked: opened, running: JoinSet::new() }

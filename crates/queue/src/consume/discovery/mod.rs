@@ -17,8 +17,8 @@ use crate::log::hints::Hints;
 use crate::log::lake::Lake;
 use s3mq_clock::{Anchor, Timer, monotonic_ns};
 
-pub(crate) use poll::Asked;
 pub use poll::Poll;
+pub(crate) use poll::RequestTimes;
 pub(crate) use prefetch::Prefetched;
 
 /// The shortest pause of the poll that runs beside notifications.
@@ -101,7 +101,7 @@ impl Schedule {
     }
 
     /// Notes that `version` was read; `was_overtaken` if a hedge brought it.
-    pub(crate) fn hit(&mut self, version: u64, entry: &Entry, asked: Asked, was_overtaken: bool) {
+    pub(crate) fn hit(&mut self, version: u64, entry: &Entry, asked: RequestTimes, was_overtaken: bool) {
         self.passed(version, entry);
         self.overtaken = self.overtaken << 1 | u8::from(was_overtaken);
         if self.overtaken.count_ones() >= OVERTAKEN_OF_EIGHT {
@@ -125,7 +125,7 @@ impl Schedule {
     }
 
     /// Notes that `version` isn't there.
-    pub(crate) fn miss(&mut self, version: u64, asked: Asked) {
+    pub(crate) fn miss(&mut self, version: u64, asked: RequestTimes) {
         if std::mem::take(&mut self.is_prompted) {
             self.hints.misled();
         }

@@ -39,14 +39,14 @@ impl Poll {
 
 /// When a request was sent and answered, in nanoseconds of the monotonic clock.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Asked {
+pub(crate) struct RequestTimes {
     /// When it was sent.
     pub at_ns: u64,
     /// When the answer was there.
     pub answered_ns: u64,
 }
 
-impl Asked {
+impl RequestTimes {
     pub(super) fn took_ns(self) -> f64 {
         (self.answered_ns - self.at_ns) as f64
     }

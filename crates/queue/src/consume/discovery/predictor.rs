@@ -7,7 +7,7 @@
 //! covers both the difference of the clocks and the PUT. The first guess is that the clocks agree.
 
 use super::grid::{Due, Grid};
-use super::poll::{Asked, MIN_PAUSE, Sent};
+use super::poll::{MIN_PAUSE, RequestTimes, Sent};
 
 /// The share of the time between two commits that a GET may wait to be surer of a hit, unless keys are locked.
 const UNNOTICED: f64 = 0.04;
@@ -71,7 +71,7 @@ impl Predictor {
 
     /// Notes a hit; `sent` is `None` for a commit that says nothing of the producers' pace. Returns when to request the next
     /// version.
-    pub(super) fn hit(&mut self, asked: Asked, sent: Option<Sent>) -> u64 {
+    pub(super) fn hit(&mut self, asked: RequestTimes, sent: Option<Sent>) -> u64 {
         let (now_ns, answer_ns) = (asked.answered_ns as f64, self.answered(asked));
         // A GET that meets the commit's lock sleeps and then hits. If that counted as in time, ever more would meet it.
         let has_slept = self.locks && asked.took_ns() > SLEPT_ANSWERS * answer_ns;
@@ -117,7 +117,7 @@ impl Predictor {
     }
 
     /// Notes a miss. Returns when to request the version again.
-    pub(super) fn miss(&mut self, asked: Asked) -> u64 {
+    pub(super) fn miss(&mut self, asked: RequestTimes) -> u64 {
         let (now_ns, answer_ns) = (asked.answered_ns as f64, self.answered(asked));
         if let Some((aim_ns, _)) = self.aim_ns.filter(|(aim_ns, _)| *aim_ns > asked.at_ns as f64) {
             return self.within_reach(aim_ns, now_ns);
@@ -150,7 +150,7 @@ impl Predictor {
     }
 
     /// Notes a response time, and returns the usual one. Fixed steps keep sleeping GETs from counting much.
-    fn answered(&mut self, asked: Asked) -> f64 {
+    fn answered(&mut self, asked: RequestTimes) -> f64 {
         let usual_ns = self.answer_ns.unwrap_or(asked.took_ns()).max(1.0);
         *self.answer_ns.insert(asked.took_ns().clamp(usual_ns / 1.1, usual_ns * 1.1))
     }

@@ -20,7 +20,7 @@ const MAX_PAGE_VALUES: u32 = 1 << 27;
 /// The field ids of the enclosing field and of the field itself.
 type Path = [u64; 2];
 /// Called at the start of each structure, with `None`, and for each integer, with its value.
-type See<'s> = dyn FnMut(Path, Option<i64>) + 's;
+type Visitor<'s> = dyn FnMut(Path, Option<i64>) + 's;
 
 /// Checks a file's footer. A file without one passes, since the Parquet crate reports that.
 pub(super) fn check_footer(file: &[u8]) -> Result<(), String> {
@@ -157,7 +157,7 @@ const STRUCT: u8 = 12;
 /// Each element of a list must take at least one byte. `decode_metadata` allocates memory for as many row groups as are
 /// announced: 192 GiB for 2^31 of them, and the process aborts. `skip_till_depth` iterates over lists of unknown fields: a
 /// few thousand lists of 2^31 booleans, which take no bytes, keep it busy for hours.
-fn pass(rest: &mut &[u8], kind: u8, path: Path, depth: usize, see: &mut See<'_>) -> Option<()> {
+fn pass(rest: &mut &[u8], kind: u8, path: Path, depth: usize, see: &mut Visitor<'_>) -> Option<()> {
     match kind {
         // A boolean's value is in its type.
         1 | 2 => {}

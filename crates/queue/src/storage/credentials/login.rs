@@ -74,11 +74,11 @@ impl Login {
 
     /// If the token is due, waits until no other process renews it, and keeps the others waiting while the result lives.
     /// Without locks, or after [`LONGEST_TURN`], it goes ahead all the same.
-    pub(super) async fn turn(&self) -> Option<Turn> {
+    pub(super) async fn turn(&self) -> Option<RenewalLock> {
         let (directory, deadline) = (File::open(&self.cache).ok()?, Instant::now() + LONGEST_TURN);
         while self.is_due() {
             match directory.try_lock() {
-                Ok(()) => return Some(Turn(directory)),
+                Ok(()) => return Some(RenewalLock(directory)),
                 Err(TryLockError::WouldBlock) if Instant::now() < deadline => sleep(PAUSE).await,
                 Err(_) => break,
             }
@@ -88,7 +88,7 @@ impl Login {
 }
 
 /// Goes on if the caller gives up: a refresh token that has been replaced but not saved is lost.
-pub(super) async fn ask(provider: SharedCredentialsProvider, turn: Option<Turn>) -> provider::Result {
+pub(super) async fn ask(provider: SharedCredentialsProvider, turn: Option<RenewalLock>) -> provider::Result {
     let asking = tokio::spawn(async move {
         let _turn = turn;
         let given = timeout(LONGEST_RENEWAL, provider.provide_credentials()).await;
@@ -97,9 +97,9 @@ pub(super) async fn ask(provider: SharedCredentialsProvider, turn: Option<Turn>)
     asking.await.map_err(CredentialsError::provider_error)?
 }
 
-pub(super) struct Turn(File);
+pub(super) struct RenewalLock(File);
 
-impl Drop for Turn {
+impl Drop for RenewalLock {
     /// Closing isn't enough if the process has forked meanwhile.
     fn drop(&mut self) {
         let _ = self.0.unlock();

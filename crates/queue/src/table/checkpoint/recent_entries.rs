@@ -16,11 +16,11 @@ const MAX_BYTES: usize = 16 << 20;
 #[derive(Clone, Debug)]
 pub(crate) struct RecentEntries {
     checkpoint_interval: u64,
-    noted: Arc<Mutex<Noted>>,
+    noted: Arc<Mutex<EntryBuffer>>,
 }
 
 #[derive(Debug, Default)]
-struct Noted {
+struct EntryBuffer {
     entries: BTreeMap<u64, Bytes>,
     bytes: usize,
     /// Whether a checkpoint is due at the last noted version. The entries after it are for the next one.
@@ -39,7 +39,7 @@ impl RecentEntries {
         }
         let mut noted = self.noted.lock();
         if noted.is_over {
-            *noted = Noted::default();
+            *noted = EntryBuffer::default();
         }
         if noted.bytes + entry.len() <= MAX_BYTES {
             noted.bytes += entry.len();

@@ -59,7 +59,7 @@ fn follow(
             let met_the_lock = store.locks && (sent_ns..visible_ns).contains(&at_ns);
             let get_ms = store.get_ms * if chance.random_bool(store.slow_gets) { 5.0 } else { 1.0 };
             let answered_ns = draw(get_ms) + if met_the_lock { visible_ns + 10.0 * MS } else { at_ns };
-            let asked = Asked { at_ns: at_ns as u64, answered_ns: answered_ns as u64 };
+            let asked = RequestTimes { at_ns: at_ns as u64, answered_ns: answered_ns as u64 };
             if met_the_lock || at_ns >= visible_ns {
                 now_ns = predictor.hit(asked, Some(sent)) as f64;
                 return Found { gets, met_the_lock, late_ms: (at_ns - visible_ns) / MS };
@@ -193,7 +193,7 @@ fn a_backlog_is_read_without_pauses() {
     for (before, ahead_ns) in [(0, 0.0), (0, 1e12), (20, 0.0), (20, 1e12)] {
         for commits in [Vec::from_iter(every(1e3).take(70)), at_random(1e3).take(70).collect()] {
             let mut predictor = Predictor::new(1e9);
-            let at = |ns: f64| Asked { at_ns: ns as u64, answered_ns: ns as u64 };
+            let at = |ns: f64| RequestTimes { at_ns: ns as u64, answered_ns: ns as u64 };
             let sent =
                 |ms: f64| Sent { sealed_ns: ms * MS + ahead_ns, at_ns: ms * MS + ahead_ns, put_ns: MS };
             for &(ms, _) in &commits[..before] {
@@ -224,7 +224,7 @@ fn slow_gets_do_not_add_up_to_the_lead_of_a_clock() {
 
 #[test]
 fn an_expected_interval_of_zero_still_has_a_pause() {
-    assert!(Predictor::new(0.0).miss(Asked { at_ns: 0, answered_ns: 10 }) >= 50_000);
+    assert!(Predictor::new(0.0).miss(RequestTimes { at_ns: 0, answered_ns: 10 }) >= 50_000);
 }
 
 #[test]
