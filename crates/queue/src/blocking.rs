@@ -8,7 +8,7 @@ use crate::error::CoreError;
 const QUICK_BYTES: usize = 64 << 10;
 
 /// Runs `work`, which processes `bytes` bytes; on a thread that may block if that is more than `QUICK_BYTES`.
-pub(crate) async fn off_the_runtime<T: Send + 'static>(
+pub(crate) async fn offload<T: Send + 'static>(
     bytes: usize,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, CoreError> {

@@ -235,7 +235,7 @@ impl CoreError {
         }
     }
 
-    pub(crate) fn is_about_a_lease(&self) -> bool {
+    pub(crate) fn is_lease_error(&self) -> bool {
         matches!(
             self,
             Self::LeaseHeld { .. }
@@ -253,7 +253,7 @@ impl CoreError {
     }
 
     /// Whether opening failed because of what is in the log, and not because of the store.
-    pub(crate) fn is_of_a_broken_table(&self) -> bool {
+    pub(crate) fn is_broken_table(&self) -> bool {
         matches!(self, Self::Table { .. } | Self::Gap { .. } | Self::BadEntry { .. })
     }
 }

@@ -377,7 +377,7 @@ impl From<CoreError> for SubscriptionError {
                 Self::NotCumulative { name, subscription_type }
             }
             CoreError::Missing { name, place } => Self::Missing { name, place },
-            error if error.is_about_a_lease() => Self::Lease(error.into()),
+            error if error.is_lease_error() => Self::Lease(error.into()),
             error => Self::Queue(error.into()),
         }
     }

@@ -51,7 +51,7 @@ impl Lease {
         duration: Duration,
     ) -> Result<Self, LeaseError> {
         Self::take(store, key.clone(), holder, duration).await.map_err(|error| match error {
-            error if error.is_about_a_lease() => error.into(),
+            error if error.is_lease_error() => error.into(),
             error => LeaseError::Store { key, detail: error.to_string() },
         })
     }

@@ -16,7 +16,7 @@ use super::discovery::Prefetched;
 use super::inflight::Room;
 use super::position::Position;
 use super::received::{LostFile, Received, ReceivedBatch};
-use crate::blocking::off_the_runtime;
+use crate::blocking::offload;
 use crate::data::columns::Layout;
 use crate::data::parquet_file::{self, Decoded, Decoder};
 use crate::data::stamps::Stamps;
@@ -180,7 +180,7 @@ impl Fetch {
             decoding.took_us += took_us;
             (part, decoding)
         };
-        let (part, decoding) = off_the_runtime(part_bytes, decode).await?;
+        let (part, decoding) = offload(part_bytes, decode).await?;
         let (fetched_us, decoded_us) = (decoding.fetched_us, decoding.fetched_us + decoding.took_us);
         self.decoding = Some(decoding);
         let Some(origin) = self.add.origin.map(|origin| origin.skip(self.rows_delivered)) else {
@@ -219,7 +219,7 @@ impl Fetch {
         let (opening_bytes, rows, layout) =
             (parquet_file::opening_bytes(&file), self.add.rows, self.layout.clone());
         let open = move || timed(|| parquet_file::open(file, rows, &layout));
-        let (opened, took_us) = off_the_runtime(opening_bytes, open).await?;
+        let (opened, took_us) = offload(opening_bytes, open).await?;
         let opened = match opened {
             Ok(opened) => opened,
             Err(problem) => return Ok(Err(problem)),

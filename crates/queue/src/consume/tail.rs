@@ -156,7 +156,7 @@ impl Tail {
             let (version, at_ns) = (self.next, monotonic_ns());
             let (answer, was_overtaken) = match self.lake.poll_entry(version).await {
                 Ok(answer) => answer,
-                Err(error) => return Err(self.what_is_lost(version, error).await),
+                Err(error) => return Err(self.unreadable_error(version, error).await),
             };
             let asked = RequestTimes { at_ns, answered_ns: monotonic_ns() };
             if let Some(bytes) = answer {
@@ -168,14 +168,14 @@ impl Tail {
             self.schedule.miss(version, asked);
             self.found_at_once = 0;
             if self.is_asked || Instant::now() >= self.check_at {
-                match self.look_beyond().await? {
+                match self.probe_log().await? {
                     LogProbe::Awaited(bytes) => {
                         let (version, entry) = self.found(version, bytes).await?;
                         self.schedule.passed(version, &entry);
                         return Ok(Some((version, entry)));
                     }
                     LogProbe::Nothing if std::mem::take(&mut self.is_asked) => {
-                        self.same_as_read().await?;
+                        self.verify_last_entry().await?;
                         return Ok(None);
                     }
                     LogProbe::Nothing | LogProbe::Late => {}
@@ -194,7 +194,7 @@ impl Tail {
         let (bytes, asked) = match backlog.next().await {
             Ok(Some(read)) => read,
             Ok(None) => return Ok(None),
-            Err(error) => return Err(self.what_is_lost(self.next, error).await),
+            Err(error) => return Err(self.unreadable_error(self.next, error).await),
         };
         self.look_after = MIN_BACKLOG;
         // While it waited, the log may have been cleaned or replaced. That is to be reported, and not each data file as lost.
@@ -244,14 +244,14 @@ impl Tail {
                 None => drop(crate::table::open::open(&self.lake).await),
             }
         } else if entry.table_id.is_none() && pause > TIP_MAY_BE_STALE {
-            self.same_as_read().await?;
+            self.verify_last_entry().await?;
         }
         check_entry(&self.lake, entry).await
     }
 
     /// The error for an entry that can't be read. If the store lists the entry, the error has the versions that can't be
     /// delivered.
-    async fn what_is_lost(&self, version: u64, error: CoreError) -> CoreError {
+    async fn unreadable_error(&self, version: u64, error: CoreError) -> CoreError {
         let detail = match &error {
             CoreError::Request { what, detail, .. } => format!("{what} failed: {detail}"),
             // If no other requests are sent, one entry that always fails looks like a store that doesn't answer.
@@ -271,7 +271,7 @@ impl Tail {
     }
 
     /// Looks for the awaited version and later ones in a listing of the log, or by requesting them.
-    async fn look_beyond(&mut self) -> Result<LogProbe, CoreError> {
+    async fn probe_log(&mut self) -> Result<LogProbe, CoreError> {
         let awaited = self.next;
         // The latest version that is known to have existed. It is there unless the log was cleaned or replaced.
         let known = self.read.as_ref().map(|(read, _)| *read).max(self.opened);
@@ -346,7 +346,7 @@ impl Tail {
     }
 
     /// Checks that the entry that was read last hasn't changed. A log that replaced this one may end at the same version.
-    async fn same_as_read(&self) -> Result<(), CoreError> {
+    async fn verify_last_entry(&self) -> Result<(), CoreError> {
         let Some((known, bytes)) = &self.read else { return refuse_replaced(&self.lake).await };
         match self.lake.read_entry(*known).await? {
             Some(now) if now != bytes => Err(self.lake.made_anew(*known)),

@@ -52,12 +52,12 @@ pub(crate) fn opening_bytes(file: &[u8]) -> usize {
 /// Reads the footer of a data file and verifies its checksum. Says what is wrong if the file is damaged or doesn't have
 /// `rows` rows, the number in the log. Never panics.
 pub(crate) fn open(file: Bytes, rows: Option<u64>, layout: &Layout) -> Result<Opened, String> {
-    unless_panicking(|| Opened::read(file, rows, layout))
+    catch_panic(|| Opened::read(file, rows, layout))
 }
 
 /// Turns a panic into an error. The Parquet crate doesn't check everything in a broken file, and such a file should cost no
 /// more than its own messages.
-fn unless_panicking<T>(work: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
+fn catch_panic<T>(work: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
     panic::catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| {
         let said = panic.downcast_ref::<String>().map(String::as_str);
         let said = said.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or_default();

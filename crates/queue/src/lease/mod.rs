@@ -183,7 +183,11 @@ impl<T: LeaseState> LeaseObject<T> {
 
     /// Ends the lease of a holder that doesn't renew it, so that its later writes fail. Returns `false` if it has renewed
     /// the lease after all.
-    pub(super) async fn expel(&self, record: Record<T>, version: UpdateVersion) -> Result<bool, CoreError> {
+    pub(super) async fn fence_holder(
+        &self,
+        record: Record<T>,
+        version: UpdateVersion,
+    ) -> Result<bool, CoreError> {
         let generation = record.generation + 1;
         let ended = Record { generation, holder: None, id: random::id(), ..record };
         Ok(self.write(&ended, version).await?.is_ok())

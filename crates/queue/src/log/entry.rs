@@ -155,7 +155,7 @@ pub(crate) struct Metadata {
 
 /// Converts a value of delta-rs to our type by way of its JSON form in the log. So there is one type and one check, whether
 /// the value comes from delta-rs or from a log entry.
-pub(crate) fn through_json<T: DeserializeOwned>(value: &impl Serialize) -> serde_json::Result<T> {
+pub(crate) fn convert_via_json<T: DeserializeOwned>(value: &impl Serialize) -> serde_json::Result<T> {
     serde_json::from_value(serde_json::to_value(value)?)
 }
 

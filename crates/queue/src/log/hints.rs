@@ -40,7 +40,7 @@ impl Hints {
 
     /// Waits until `version` or a later one is named; for ever without notifications. `other` gets the objects that are
     /// written meanwhile. Cancel safe.
-    pub(crate) async fn until_named(&mut self, version: u64, mut other: impl FnMut(Created)) {
+    pub(crate) async fn wait_for_version(&mut self, version: u64, mut other: impl FnMut(Created)) {
         while self.latest < Some(version) {
             let Some(created) = self.events.recv().await else { return std::future::pending().await };
             match created.key.as_ref().strip_prefix(&self.log) {
@@ -55,7 +55,7 @@ impl Hints {
 
     /// Notes that `version` was read. Returns whether it had been named by then.
     pub(crate) fn found(&mut self, version: u64) -> bool {
-        let named = tokio::task::unconstrained(self.until_named(version, drop));
+        let named = tokio::task::unconstrained(self.wait_for_version(version, drop));
         let is_named = futures::FutureExt::now_or_never(named).is_some();
         match is_named {
             true if self.latest == Some(version) => self.unproven = self.unproven.saturating_sub(1),
@@ -68,7 +68,7 @@ impl Hints {
     }
 
     /// Notes that a version which was named isn't there.
-    pub(crate) fn misled(&mut self) {
+    pub(crate) fn note_false_hint(&mut self) {
         self.latest = None;
         self.fail();
     }

@@ -242,7 +242,7 @@ impl Lake {
     }
 
     /// Whether both a GET and a listing lack a file that is never overwritten.
-    pub(crate) async fn lacks(&self, key: &Path) -> Result<bool, CoreError> {
+    pub(crate) async fn is_absent(&self, key: &Path) -> Result<bool, CoreError> {
         let failed = |error| self.failed(format!("LIST of {}", self.describe_key(key)), &error);
         Ok(self.read_file(key).await?.is_none()
             && self.store().listed_size(key).await.map_err(failed)?.is_none())

@@ -175,7 +175,7 @@ impl Producer {
             checkpoints: Checkpointer::new(lake.clone(), &options, recent.clone()),
             options,
         };
-        let committer = Committer::after(lake.clone(), tip.version, tip.asked).noting(recent);
+        let committer = Committer::after(lake.clone(), tip.version, tip.asked).with_recent_entries(recent);
         let (committed, has_collided) = (pipeline.committed.subscribe(), pipeline.has_collided.clone());
         let pipeline = tokio::spawn(pipeline.run(Commits { committer, group }, incoming));
         Self {
@@ -335,10 +335,10 @@ impl Pipeline {
             if !has_looked
                 && !uploads.is_empty()
                 && let Some(commits) =
-                    idle.take_if(|commits| commits.group.is_none() && commits.committer.has_company())
+                    idle.take_if(|commits| commits.group.is_none() && commits.committer.is_contended())
             {
                 has_looked = true;
-                commit = Some(look_ahead(commits));
+                commit = Some(catch_up(commits));
             }
             let has_room = uploads.len() + stored.len() + committing.len() < max_inflight;
             tokio::select! {
@@ -379,7 +379,7 @@ impl Pipeline {
             let entry = commit_of_end(commit_id, end, self.options.anchor.now_us());
             self.count(commits.commit_entry(entry, commit_id).await?, &[]);
         }
-        let seen = self.look_back().await;
+        let seen = self.verify_first_commit().await;
         self.checkpoints.finish().await;
         self.lake.store().hedged_puts_ended().await;
         seen.map(|()| self.appended)
@@ -387,7 +387,7 @@ impl Pipeline {
 
     /// Checks that the first commit is still there. If the log was deleted meanwhile, the store has accepted the later
     /// commits all the same.
-    async fn look_back(&self) -> Result<(), CoreError> {
+    async fn verify_first_commit(&self) -> Result<(), CoreError> {
         match self.vanished().await {
             Ok(None) => Ok(()),
             Ok(Some(gone)) => {
@@ -425,7 +425,7 @@ impl Pipeline {
         if let Some(path) = path
             .as_ref()
             .filter(|_| Duration::from_nanos(boottime_ns() - stored_ns) < MIN_DELETED_FILE_RETENTION)
-            && self.lake.lacks(&self.lake.prefix().join(path)).await?
+            && self.lake.is_absent(&self.lake.prefix().join(path)).await?
         {
             return Ok(Some(gone));
         }
@@ -492,10 +492,10 @@ pub(crate) fn check_batch(batch: &Batch, columns: &[OptionalColumn]) -> Result<(
     }
 }
 
-fn look_ahead(mut commits: Commits) -> Commit {
+fn catch_up(mut commits: Commits) -> Commit {
     Box::pin(async move {
         // The commit will run into the same error and report it.
-        if let Err(error) = commits.committer.look_ahead().await {
+        if let Err(error) = commits.committer.catch_up().await {
             tracing::debug!("what others commit could not be read ahead of a commit: {error}");
         }
         (commits, Ok(None))

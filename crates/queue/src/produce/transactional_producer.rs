@@ -72,7 +72,7 @@ impl TransactionalProducer {
         Ok(Table {
             by: ProducerEpoch { producer: self.options.producer_id, epoch: random::id() },
             appended: 0,
-            committer: committer.noting(self.recent.clone()),
+            committer: committer.with_recent_entries(self.recent.clone()),
             version: opened.version,
             last: HashMap::new(),
         })

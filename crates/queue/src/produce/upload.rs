@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use uuid::Uuid;
 
-use crate::blocking::off_the_runtime;
+use crate::blocking::offload;
 use crate::data::batch::Batch;
 use crate::data::parquet_file::{DataFormat, encode};
 use crate::data::stamps::ProducerStamps;
@@ -53,7 +53,7 @@ pub(crate) async fn store_batch(
         let body = encode(batch, by.producer, first_seq, format);
         (body, thread_cpu_us() - begun_us)
     };
-    let (body, encoding_us) = off_the_runtime(bytes, encode).await?;
+    let (body, encoding_us) = offload(bytes, encode).await?;
     let body = body.map_err(|error| CoreError::Batch(format!("could not be encoded as Parquet: {error}")))?;
     let encoded_us = anchor.now_us();
     // Waiting for room, for a thread or for the processor doesn't count as encoding.

@@ -17,7 +17,7 @@ pub(super) struct Change<'a> {
 }
 
 impl Change<'_> {
-    fn overtaken(&self) -> CoreError {
+    fn conflict(&self) -> CoreError {
         let detail = "another writer changed more of it meanwhile than to add messages; run it again";
         self.lake.cannot("maintain", detail.to_owned())
     }
@@ -35,11 +35,11 @@ impl Proposal for Change<'_> {
     }
 
     fn passed(&mut self, _: u64, entry: &Entry) -> Result<(), CoreError> {
-        if !entry.removes.is_empty() || entry.metadata.is_some() { Err(self.overtaken()) } else { Ok(()) }
+        if !entry.removes.is_empty() || entry.metadata.is_some() { Err(self.conflict()) } else { Ok(()) }
     }
 
     fn skipped(&mut self, _next: u64) -> Result<(), CoreError> {
-        Err(self.overtaken())
+        Err(self.conflict())
     }
 }
 

@@ -9,7 +9,7 @@ use futures::{StreamExt, stream};
 
 use super::age::youngest_ms;
 use super::change::Change;
-use crate::blocking::off_the_runtime;
+use crate::blocking::offload;
 use crate::data::columns::Layout;
 use crate::data::parquet_file::{self, Opened};
 use crate::error::CoreError;
@@ -76,7 +76,7 @@ async fn replace<'a>(
         return Ok(0);
     }
     let bytes: u64 = files.iter().map(|file| file.size).sum();
-    let body = match off_the_runtime(bytes as usize, || parquet_file::merge(opened)).await? {
+    let body = match offload(bytes as usize, || parquet_file::merge(opened)).await? {
         Ok(body) => body,
         Err(problem) => {
             tracing::warn!("{} data files of {} stay as they are: {problem}", files.len(), lake.describe());
@@ -103,5 +103,5 @@ async fn open(lake: &Lake, file: &LiveFile) -> Result<Result<Opened, String>, Co
     let (key, rows) = (lake.prefix().join(&file.path), file.origin.map(|origin| origin.rows));
     let Some(body) = lake.read_file(&key).await? else { return Ok(Err("it is no longer there".to_owned())) };
     let bytes = parquet_file::opening_bytes(&body);
-    off_the_runtime(bytes, move || parquet_file::open(body, rows, &Layout::OURS)?.with_readable_pages()).await
+    offload(bytes, move || parquet_file::open(body, rows, &Layout::OURS)?.with_readable_pages()).await
 }

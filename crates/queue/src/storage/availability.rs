@@ -1,6 +1,6 @@
 //! The outages of the store.
 //!
-//! The store has an outage while a request waits ([`Availability::ask`]) and no answer comes, or only temporary errors (5xx
+//! The store has an outage while a request waits ([`Availability::begin_request`]) and no answer comes, or only temporary errors (5xx
 //! other than 501 and 505, 429, 408 or a code that says so). A single long transfer counts as an outage too, if no other
 //! request is answered meanwhile. Code that waits for something that *others* do, such as a consumer waiting for messages,
 //! must not count that time ([`AvailableTime`]). The time in which this process was frozen is no part of an outage.
@@ -99,8 +99,8 @@ impl Availability {
 
     /// Marks a request that waits for an answer from now on. Meanwhile its caller must [`sleep`](Self::sleep), or the wait
     /// is taken for a freeze.
-    pub(super) fn ask(&self) -> PendingRequest<'_> {
-        self.with_state(State::ask);
+    pub(super) fn begin_request(&self) -> PendingRequest<'_> {
+        self.with_state(State::begin_request);
         PendingRequest(self)
     }
 
@@ -177,7 +177,7 @@ impl Drop for PendingRequest<'_> {
 }
 
 impl State {
-    fn ask(&mut self, now_ns: u64) {
+    fn begin_request(&mut self, now_ns: u64) {
         if self.asking == 0 {
             self.unanswered_since_ns = now_ns;
             self.is_warned_of = false;
@@ -290,12 +290,12 @@ mod tests {
     fn only_time_in_which_somebody_waits_is_an_outage() {
         let mut state = State::default();
         assert_eq!(state.outage(100 * SECOND), Duration::ZERO);
-        state.ask(100 * SECOND);
+        state.begin_request(100 * SECOND);
         assert_eq!(state.outage(103 * SECOND), seconds(3));
         assert_eq!(state.answered(103 * SECOND), None, "nobody was warned of it");
         state.leave(103 * SECOND);
         // An hour in which nothing is asked.
-        state.ask(3_703 * SECOND);
+        state.begin_request(3_703 * SECOND);
         assert_eq!(state.unanswered(3_703 * SECOND), seconds(3));
         assert_eq!(state.kept, [Outage { from_ns: 100 * SECOND, until_ns: 103 * SECOND }]);
     }
@@ -303,8 +303,8 @@ mod tests {
     #[test]
     fn any_answer_ends_the_outage_of_all_who_wait() {
         let mut state = State::default();
-        state.ask(0);
-        state.ask(5 * SECOND);
+        state.begin_request(0);
+        state.begin_request(5 * SECOND);
         state.answered(6 * SECOND);
         state.leave(6 * SECOND);
         assert_eq!(state.outage(8 * SECOND), seconds(2), "the other one still waits");
@@ -319,7 +319,7 @@ mod tests {
     fn short_waits_are_not_kept() {
         let mut state = State::default();
         for second in 0..1_000 {
-            state.ask(second * SECOND);
+            state.begin_request(second * SECOND);
             state.answered(second * SECOND + SECOND / 2);
             state.leave(second * SECOND + SECOND / 2);
         }
@@ -329,7 +329,7 @@ mod tests {
     #[test]
     fn whoever_gives_up_leaves_the_outage_behind() {
         let mut state = State::default();
-        state.ask(0);
+        state.begin_request(0);
         state.leave(7 * SECOND);
         assert_eq!(state.unanswered(7 * SECOND), seconds(7));
         assert_eq!(state.outage(9 * SECOND), Duration::ZERO);

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 use super::availability::{Availability, Failure};
 use super::hedge::Hedging;
-use super::outcome::{NO_SUCH_KEY, Outcome, is_not_now};
+use super::outcome::{NO_SUCH_KEY, Outcome, is_transient};
 use super::purpose::{Purpose, Target};
 use super::requests::{RequestBreakdown, RequestRow};
 use super::store_clock::{LastDate, OffsetBounds};
@@ -70,8 +70,8 @@ impl ConnectionState {
             None => {}
             // The GET that follows it tells whose answer it is.
             Some(_) if is_foreign && method == "HEAD" => {}
-            Some(status) if is_foreign || outcome.is_temporary() || is_not_now(status) => {
-                self.availability.failed(Failure::Refused(status, outcome.said()));
+            Some(status) if is_foreign || outcome.is_temporary() || is_transient(status) => {
+                self.availability.failed(Failure::Refused(status, outcome.code_and_message()));
             }
             Some(_) => self.availability.answered(),
         }
@@ -107,7 +107,7 @@ impl ConnectionState {
     }
 
     /// Reads the store's name and clock from the headers of an answer.
-    pub(super) fn look_at(&self, headers: &http::HeaderMap, asked_us: i64) {
+    pub(super) fn inspect_headers(&self, headers: &http::HeaderMap, asked_us: i64) {
         if self.server.get().is_none()
             && let Some(server) = text(headers, SERVER)
         {

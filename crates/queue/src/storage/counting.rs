@@ -64,7 +64,7 @@ impl HttpService for CountingService {
         let mismatch = response.as_ref().err().and_then(|error| Mismatch::of(error));
         let (status, received) = match &response {
             Ok(response) => {
-                self.state.look_at(response.headers(), asked_us);
+                self.state.inspect_headers(response.headers(), asked_us);
                 if method == http::Method::PUT {
                     self.state.note_encryption(response.headers());
                 }
@@ -84,7 +84,7 @@ impl HttpService for CountingService {
             Ok(response)
                 if is_listing || method == http::Method::POST || response.status().as_u16() >= 300 =>
             {
-                look_into(response, is_listing).await
+                inspect_response(response, is_listing).await
             }
             response => (response, Outcome { status, mismatch, ..Outcome::default() }),
         };
@@ -100,7 +100,10 @@ impl HttpService for CountingService {
 /// Reads the body of an answer to find out its outcome, and returns the answer with the same body. The outcome is empty if
 /// the body broke off. S3 may answer a listing with 200 and then fail, which `object_store` would read as an empty listing:
 /// the status of such an answer is replaced by that of an error.
-async fn look_into(response: HttpResponse, is_listing: bool) -> (Result<HttpResponse, HttpError>, Outcome) {
+async fn inspect_response(
+    response: HttpResponse,
+    is_listing: bool,
+) -> (Result<HttpResponse, HttpError>, Outcome) {
     let (mut parts, body) = response.into_parts();
     let body = match body.bytes().await {
         Ok(body) => body,

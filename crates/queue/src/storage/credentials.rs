@@ -147,7 +147,7 @@ impl Source {
 
     async fn fetch(&self, turn: Option<RenewalLock>) -> Result<Held, StoreError> {
         let given = match self.login {
-            Some(_) => login::ask(self.provider.clone(), turn).await,
+            Some(_) => login::fetch(self.provider.clone(), turn).await,
             None => self.provider.provide_credentials().await,
         };
         let given = given.map_err(|error| self.explain(&error))?;

@@ -8,7 +8,7 @@ use url::{Position, Url};
 use super::config::Settings;
 use super::error_text::{compact, is_out_of_files};
 use super::mismatch::Mismatch;
-use super::outcome::{Outcome, RequestFailed, is_not_now, one_line, refusal};
+use super::outcome::{Outcome, RequestFailed, is_transient, one_line, refusal};
 use super::remedy::Remedy;
 
 /// A failure of the store; its text is one line.
@@ -111,7 +111,7 @@ impl StoreError {
             return Self::no_s3_server(&place, &format!("answers {status}{kind}"));
         }
         Self::from_answer(config, &answer).unwrap_or_else(|| match status {
-            status if is_not_now(status) || answer.is_temporary() => {
+            status if is_transient(status) || answer.is_temporary() => {
                 Self::new(Cause::Failing, format!("{place} fails: {}", one_line(error)))
             }
             _ if answer.code.is_some() || answer.is_denied() => {

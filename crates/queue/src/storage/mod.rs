@@ -329,7 +329,7 @@ impl Store {
         requests: impl Future<Output = T>,
     ) -> Result<T, Duration> {
         let (availability, timeout) = (self.availability(), self.config.stall_timeout);
-        let _waiting = availability.ask();
+        let _waiting = availability.begin_request();
         tokio::select! {
             biased;
             done = requests => match availability.outage() {

@@ -17,7 +17,7 @@ use serde::Deserialize;
 use tokio::sync::mpsc;
 
 use super::connection::Refusal;
-use super::outcome::{Outcome, is_not_now};
+use super::outcome::{Outcome, is_transient};
 use super::retry::Backoff;
 use super::{Prefix, Store, one_line};
 
@@ -164,7 +164,7 @@ impl Store {
         let kind = answer.headers().get(CONTENT_TYPE).map(|kind| kind.as_bytes()).unwrap_or_default();
         match answer.status().as_u16() {
             200 if kind.starts_with(b"text/event-stream") => Ok(answer),
-            status if is_not_now(status) => Err(Ended::Broken(format!("status {status}"))),
+            status if is_transient(status) => Err(Ended::Broken(format!("status {status}"))),
             status @ (401 | 403) => {
                 let body = answer.into_body().bytes().await.unwrap_or_default();
                 let code = Outcome::of(status, |_| None, &body).code.unwrap_or_else(|| status.to_string());

@@ -67,7 +67,7 @@ impl ObservedReads {
     }
 
     /// Provides the contents of objects, so that they needn't be fetched.
-    pub(crate) fn know(&self, objects: impl Iterator<Item = (Path, Bytes)>) {
+    pub(crate) fn prefill(&self, objects: impl Iterator<Item = (Path, Bytes)>) {
         self.known.lock().extend(objects);
     }
 

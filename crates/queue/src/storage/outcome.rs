@@ -123,7 +123,7 @@ impl Outcome {
 
     /// The result of a DeleteObjects request for which the client returned `error`.
     pub(super) fn deletion(&self, error: object_store::Error) -> object_store::Result<()> {
-        let (path, source) = (String::new(), self.said().into());
+        let (path, source) = (String::new(), self.code_and_message().into());
         match self.code.as_deref() {
             _ if self.is_deleted => Ok(()),
             None => Err(error),
@@ -133,7 +133,7 @@ impl Outcome {
     }
 
     /// The error code and message, as far as the answer has them.
-    pub(super) fn said(&self) -> String {
+    pub(super) fn code_and_message(&self) -> String {
         [&self.code, &self.message].into_iter().flatten().map(String::as_str).collect::<Vec<_>>().join(": ")
     }
 
@@ -161,7 +161,7 @@ pub(super) fn note(outcome: Outcome) {
 }
 
 /// Runs an attempt and returns its result and its [`Outcome`].
-pub(super) async fn noting<T>(attempt: impl Future<Output = T>) -> (T, Outcome) {
+pub(super) async fn with_outcome<T>(attempt: impl Future<Output = T>) -> (T, Outcome) {
     let noted = async {
         let result = attempt.await;
         (result, OUTCOME.with(RefCell::take))
@@ -194,14 +194,15 @@ impl RequestFailed {
 
 /// Whether an answer of this status means that the same request may succeed later. 501 (not implemented) and 505 (HTTP
 /// version not supported) never will.
-pub(super) fn is_not_now(status: u16) -> bool {
+pub(super) fn is_transient(status: u16) -> bool {
     matches!(status, 408 | 429 | 500 | 502..=504 | 506..)
 }
 
 /// The store's reason for refusing a request, and what helps.
 pub(super) fn refusal(method: &str, answer: &Outcome, has_sessions: bool) -> String {
-    let said =
-        Some(answer.said()).filter(|said| !said.is_empty()).unwrap_or_else(|| "no reason given".to_owned());
+    let said = Some(answer.code_and_message())
+        .filter(|said| !said.is_empty())
+        .unwrap_or_else(|| "no reason given".to_owned());
     let status = answer.status.unwrap_or_default();
     // These causes have no code of their own.
     let mentions = |words: [&str; 2]| words.iter().any(|word| said.to_lowercase().contains(word));

@@ -70,7 +70,7 @@ pub(crate) fn check_store<'a>(
             // Nobody else uses this key. If it exists, an earlier attempt wrote it and its answer was lost.
             Ok(()) | Err(Error::AlreadyExists { .. }) => {
                 report("PUT with If-None-Match: * creates an object");
-                try_out(store, &directory, &keys, &raced, &first, &mut report).await
+                run_checks(store, &directory, &keys, &raced, &first, &mut report).await
             }
             // Whether for its policy, a quota or a missing header: a reader can do without.
             Err(error) if needs == Needs::Read && is_refusal(&error) => return Ok(false),
@@ -80,7 +80,7 @@ pub(crate) fn check_store<'a>(
             store.objects().delete_stream(stream::iter(keys.into_iter().chain(raced).map(Ok)).boxed());
         let deleted = deleted.try_for_each(|_| future::ready(Ok(()))).await;
         let may_stay = needs != Needs::Delete && matches!(deleted, Err(Error::PermissionDenied { .. }));
-        let deleted = cleaned_up(store, &directory, deleted).await;
+        let deleted = check_cleanup(store, &directory, deleted).await;
         let is_versioned = result?;
         match deleted {
             Ok(()) => report("DELETE works"),
@@ -96,7 +96,7 @@ fn is_refusal(error: &Error) -> bool {
 }
 
 /// The checks after the first key was created with the content `first`.
-async fn try_out(
+async fn run_checks(
     store: &Store,
     directory: &Prefix,
     keys: &[Path],
@@ -210,7 +210,7 @@ pub(super) async fn create(objects: &dyn ObjectStore, key: &Path, body: String) 
 }
 
 /// The error of a failed deletion, with the number of objects that are left.
-pub(super) async fn cleaned_up(
+pub(super) async fn check_cleanup(
     store: &Store,
     directory: &Prefix,
     deleted: object_store::Result<()>,
@@ -258,7 +258,7 @@ pub(crate) fn check_if_match<'a>(
             .objects()
             .put_opts(&key, PutPayload::from_static(b"x"), PutMode::Update(version).into())
             .await;
-        cleaned_up(store, &directory, store.objects().delete(&key).await).await?;
+        check_cleanup(store, &directory, store.objects().delete(&key).await).await?;
         match put {
             Err(error) if RequestFailed::among_causes(&error).is_some_and(|failed| failed.is_retryable) => {
                 Err(refused(store, "PUT with If-Match", error))

@@ -34,7 +34,7 @@ use super::config::Settings;
 use super::connection::ConnectionState;
 use super::mismatch::Mismatch;
 use super::observed_reads::{CachedObject, ObservedReads};
-use super::outcome::{OUTCOME, Outcome, RequestFailed, is_not_now, note, noting, one_line, refusal};
+use super::outcome::{OUTCOME, Outcome, RequestFailed, is_transient, note, one_line, refusal, with_outcome};
 use super::remedy::Remedy;
 use crate::random;
 
@@ -126,7 +126,7 @@ impl RetryingStore {
         };
         // In a task of its own: the kernel may start one GET and not poll it again until it has read another file, which
         // would wait for the permit of the first GET.
-        let task = tokio::spawn(noting(async move {
+        let task = tokio::spawn(with_outcome(async move {
             let _permit = permits.acquire_owned().await;
             get.await
         }));
@@ -146,7 +146,7 @@ impl RetryingStore {
     {
         let request = || format!("{method} {key}");
         let (availability, started_ns) = (&self.state.availability, monotonic_ns());
-        let _waiting = availability.ask();
+        let _waiting = availability.begin_request();
         let tried = AvailableTime::begin(availability, self.config.stall_timeout);
         let mut stall = pin!(stall(availability, self.config.stall_timeout, request));
         let mut backoff = Backoff(FIRST_BACKOFF);
@@ -164,7 +164,7 @@ impl RetryingStore {
             let _ = ATTEMPTS.try_with(|counted| counted.set(counted.get() + 1));
             let attempt_and_pause = async {
                 let sent = tokio::time::Instant::now();
-                let (result, outcome) = noting(attempt()).await;
+                let (result, outcome) = with_outcome(attempt()).await;
                 // Behind a proxy, a 503 may have no code.
                 if method == "GET" && (outcome.is_throttled() || outcome.status == Some(503)) {
                     self.state.window.throttled(sent);
@@ -188,7 +188,9 @@ impl RetryingStore {
                     };
                     // The client reports every 409 as an object that exists.
                     let detail = match (last.status, last.is_temporary()) {
-                        (Some(status), true) => format!("the store answers {status}, {}", last.said()),
+                        (Some(status), true) => {
+                            format!("the store answers {status}, {}", last.code_and_message())
+                        }
                         _ if last.is_foreign_404() => {
                             "a 404 that is not the store's; check the endpoint and any gateway before it"
                                 .to_owned()
@@ -243,7 +245,7 @@ fn is_retryable(method: &str, error: &StoreError, outcome: &Outcome) -> bool {
         _ if outcome.is_temporary() => true,
         _ if !matches!(error, StoreError::Generic { .. }) => false,
         None => !outcome.is_out_of_files,
-        Some(status) if is_not_now(status) => true,
+        Some(status) if is_transient(status) => true,
         // The store answered with success, but the client reports an error. The answers to other methods than GET and PUT
         // are XML, which may have been cut off as well.
         Some(200..=299) => outcome.code.is_none() && (outcome.is_cut_off || !matches!(method, "GET" | "PUT")),

@@ -7,7 +7,7 @@ use object_store::path::Path;
 use object_store::{Error, ObjectStore, ObjectStoreExt, PutPayload};
 use tokio::sync::mpsc;
 
-use super::preflight::{PREFLIGHT, STOP_GRACE, cleaned_up, create, left_below, refused};
+use super::preflight::{PREFLIGHT, STOP_GRACE, check_cleanup, create, left_below, refused};
 use super::{Created, Prefix, Store, StoreError};
 use crate::random;
 use s3mq_clock::{Timer, monotonic_ns};
@@ -120,7 +120,7 @@ pub(crate) async fn measure_round_trips(
         return Ok(None);
     };
     let deleted = deleted.await;
-    let deleted = cleaned_up(store, &directory, deleted).await;
+    let deleted = check_cleanup(store, &directory, deleted).await;
     let trips = measured?;
     deleted?;
     Ok(Some(trips))

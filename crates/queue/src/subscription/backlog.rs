@@ -12,7 +12,7 @@ use tokio::sync::{OnceCell, Semaphore};
 use super::SubscriptionType;
 use super::cursor::{Cursor, Offset};
 use super::slots::{SLOTS, Slot, slots_by_key};
-use crate::blocking::off_the_runtime;
+use crate::blocking::offload;
 use crate::consume::position::Position;
 use crate::consume::received::ReceivedBatch;
 use crate::data::columns::Layout;
@@ -259,6 +259,6 @@ impl Reader {
             });
             Ok(File { first, messages: batch.len() as u64, slots })
         };
-        Ok(off_the_runtime(size, decode).await?.unwrap_or(nothing))
+        Ok(offload(size, decode).await?.unwrap_or(nothing))
     }
 }

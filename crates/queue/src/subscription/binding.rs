@@ -38,7 +38,7 @@ pub(super) async fn bind(lake: &Lake, name: &SubscriptionName, start: Start) -> 
                     "the subscription {name} was that of an earlier table at {place}; it begins anew"
                 );
                 record.state = State::deleted(record.state.subscription_type);
-                cursor.expel(record, version).await?;
+                cursor.fence_holder(record, version).await?;
                 continue;
             }
             (Some((Record { state, .. }, _)), _) if !state.slots.is_empty() => {

@@ -230,7 +230,7 @@ mod tests {
         Position { version, file, message }
     }
 
-    fn through_json(cursor: &Cursor) -> Cursor {
+    fn convert_via_json(cursor: &Cursor) -> Cursor {
         let text = serde_json::to_string(&cursor.save()).unwrap();
         (&serde_json::from_str::<SavedCursor>(&text).unwrap()).into()
     }
@@ -254,7 +254,7 @@ mod tests {
         assert_eq!(cursor.ack(offsets(Position::default(), 1)), 1);
         assert_eq!(cursor.mark_delete(), position(0, 0, 1));
         assert_eq!(cursor.ack(offsets(Position::default(), 2)), 1);
-        assert_eq!(through_json(&cursor), cursor);
+        assert_eq!(convert_via_json(&cursor), cursor);
     }
 
     #[test]
@@ -292,7 +292,7 @@ mod tests {
         }
         assert_eq!(cursor.holes(), 50_000);
         assert!(serde_json::to_vec(&cursor.save()).unwrap().len() < 300_000);
-        assert_eq!(through_json(&cursor), cursor);
+        assert_eq!(convert_via_json(&cursor), cursor);
     }
 
     #[test]
@@ -311,7 +311,7 @@ mod tests {
         };
         let expected = [(0, 1), (3, 1), (4, 2), (5, 1), (6, 0)];
         assert_eq!(counted(&cursor), expected);
-        assert_eq!(counted(&through_json(&cursor)), expected);
+        assert_eq!(counted(&convert_via_json(&cursor)), expected);
         cursor.count_again(file(0..1).end);
         assert_eq!(counted(&cursor)[..3], [(0, 2), (3, 1), (4, 2)]);
     }
@@ -327,7 +327,7 @@ mod tests {
                 let messages = first..(first + count).min(10);
                 let new = messages.clone().filter(|&message| set.insert((file, message))).count();
                 prop_assert_eq!(cursor.ack(offsets(position(0, file, first), messages.end - first)), new as u64);
-                cursor = through_json(&cursor);
+                cursor = convert_via_json(&cursor);
             }
             let all = || (0u32..3).flat_map(|file| (0u64..10).map(move |message| (file, message)));
             let first = all().find(|message| !set.contains(message));

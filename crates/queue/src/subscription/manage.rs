@@ -131,7 +131,7 @@ async fn replace(
     for member in members.into_iter().map(|id| member_object(lake, name, id)) {
         while let Some((record, version)) = member.read().await?
             && record.holder.is_some()
-            && !member.expel(record, version).await?
+            && !member.fence_holder(record, version).await?
         {}
     }
     lease.end().await

@@ -140,7 +140,7 @@ impl MemberTask {
                 {
                     let key = self.shared.name.object_key(&self.shared.lake, CURSOR);
                     let _ = self.shared.failure.set(match error {
-                        error if error.is_about_a_lease() => error,
+                        error if error.is_lease_error() => error,
                         error => CoreError::LeaseStore {
                             key,
                             error: StoreError::new(error.cause(), error.to_string()),
@@ -362,7 +362,7 @@ impl Coordinator {
                     record.holder()
                 );
                 // If it renews the lease just now, the conditional PUT fails and it stays.
-                is_gone = object.expel(record, version).await?;
+                is_gone = object.fence_holder(record, version).await?;
             }
             members.insert(id, MemberState { state, is_gone, weight: known.weight.unwrap_or(1.0) });
         }

@@ -155,7 +155,7 @@ impl Committer {
     }
 
     /// Collects the entries that it writes and reads in `recent`.
-    pub(crate) fn noting(self, recent: RecentEntries) -> Self {
+    pub(crate) fn with_recent_entries(self, recent: RecentEntries) -> Self {
         Self { recent: Some(recent), ..self }
     }
 
@@ -194,7 +194,7 @@ impl Committer {
         let mut refusals_in_a_row = 0;
         let mut entry;
         loop {
-            if !self.sees_the_tip().await? {
+            if !self.tip_exists().await? {
                 let expected = self.next;
                 if let Err(detail) = self.look_up_tip(unsure).await? {
                     return Err(failed(self.next, start, retries, detail).into());
@@ -215,7 +215,7 @@ impl Committer {
             if self.tip_seen.elapsed() > self.stale_after
                 && let Err(gone @ CoreError::MadeAnew { .. }) = self.witness.check(&self.lake).await
             {
-                stray::mend(&self.lake, self.next, &entry, proposal.files_to_keep()).await;
+                stray::repair(&self.lake, self.next, &entry, proposal.files_to_keep()).await;
                 return Err(gone.into());
             }
             let refusal = match written {
@@ -225,7 +225,7 @@ impl Committer {
             };
             refusals_in_a_row = if refusal.is_some() { refusals_in_a_row + 1 } else { 0 };
             let tried_version = self.next;
-            let found = self.read_on(proposal).await;
+            let found = self.read_to_tip(proposal).await;
             let is_taken = self.next > tried_version;
             self.lost_puts += u32::from(is_taken);
             let refused = |attempts, detail| P::Error::from(failed(tried_version, start, attempts, detail));
@@ -261,7 +261,7 @@ impl Committer {
                 // After one lost PUT, try again at once, since the log was read to its end. Producers that lose more often
                 // are competing with each other.
                 backoff.pause(MAX_PAUSE_AFTER_A_CONFLICT).await;
-                if let Found::Ours = self.read_on(proposal).await? {
+                if let Found::Ours = self.read_to_tip(proposal).await? {
                     break;
                 }
             }
@@ -269,16 +269,16 @@ impl Committer {
         if let Some(recent) = &self.recent {
             recent.note(self.next, &entry);
         }
-        let committed = self.landed(start, retries).await?;
+        let committed = self.confirm_commit(start, retries).await?;
         self.own = entry;
         Ok(committed)
     }
 
     /// Finishes a commit whose entry was written, after checking that readers can find it.
-    async fn landed(&mut self, start: Instant, retries: u32) -> Result<Committed, CoreError> {
+    async fn confirm_commit(&mut self, start: Instant, retries: u32) -> Result<Committed, CoreError> {
         let version = self.next;
         // The process may have been suspended between the last check and the PUT.
-        let is_passed = !self.sees_the_tip().await? && self.is_passed().await?;
+        let is_passed = !self.tip_exists().await? && self.is_passed().await?;
         if is_passed || (self.was_paused && is_cleaned(&self.lake, version).await?) {
             take_back_if_late(&self.lake, version).await?;
             let detail = "the log was cleaned up to this version meanwhile; readers may not come to it";
@@ -306,7 +306,7 @@ impl Committer {
     }
 
     /// Whether others commit as well, so that some of their versions usually come between two of ours.
-    pub(crate) fn has_company(&self) -> bool {
+    pub(crate) fn is_contended(&self) -> bool {
         self.others >= 0.5
     }
 
@@ -314,13 +314,13 @@ impl Committer {
     ///
     /// # Errors
     /// Those of [`Committer::commit`], which would fail in the same way.
-    pub(crate) async fn look_ahead(&mut self) -> Result<(), CoreError> {
+    pub(crate) async fn catch_up(&mut self) -> Result<(), CoreError> {
         // The GET that misses comes last: the later it is, the less time others have to take its version.
         self.read_from_next(&mut Fixed::default(), self.expected_entries().max(1)).await.map(drop)
     }
 
     /// Reads the log from `next` on, up to the first version that is ours or doesn't exist, which becomes `next`.
-    pub(crate) async fn read_on<P: Proposal>(&mut self, proposal: &mut P) -> Result<Found, P::Error> {
+    pub(crate) async fn read_to_tip<P: Proposal>(&mut self, proposal: &mut P) -> Result<Found, P::Error> {
         self.read_from_next(proposal, self.expected_entries() + 1).await
     }
 
@@ -412,7 +412,7 @@ impl Committer {
 
     /// Whether the version before `next` was seen recently or exists now. If not, the log was cleaned. Fails if the
     /// table was deleted or replaced.
-    async fn sees_the_tip(&mut self) -> Result<bool, CoreError> {
+    async fn tip_exists(&mut self) -> Result<bool, CoreError> {
         // Ask again if the answer was delayed, or this process was suspended before reading it.
         for _ in 0..2 {
             if self.tip_seen.elapsed() <= self.stale_after {

@@ -25,7 +25,7 @@ pub(crate) async fn refuse_replaced(lake: &Lake) -> Result<(), CoreError> {
         return Ok(());
     }
     match open(lake).await {
-        Err(error) if !error.is_of_a_broken_table() => Err(error),
+        Err(error) if !error.is_broken_table() => Err(error),
         // A commit of ours may have put a gap into the new table's log.
         Err(_) => {
             let first = match lake.read_entry(0).await? {
@@ -114,12 +114,12 @@ impl IdentityCheck {
             None => match open(lake).await {
                 // Retention has cleaned the log.
                 Ok(opened) => (self.version, self.known) = (opened.version, None),
-                Err(error) if error.is_of_a_broken_table() && !has_table(lake).await? => {
+                Err(error) if error.is_broken_table() && !has_table(lake).await? => {
                     mark_remains(lake).await;
                     return Err(lake.made_anew(self.version));
                 }
                 // Opening may have lost a race with retention.
-                Err(error) if error.is_of_a_broken_table() => refuse_replaced(lake).await?,
+                Err(error) if error.is_broken_table() => refuse_replaced(lake).await?,
                 Err(error) => return Err(error),
             },
         }

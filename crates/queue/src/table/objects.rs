@@ -46,7 +46,7 @@ fn list_in_parts(lake: &Lake, after: Option<&Path>, long: usize) -> Objects {
 /// What `listing` has after `last`.
 async fn in_parts(lake: &Lake, listing: Objects, last: &Path) -> Objects {
     // Without the versions, the listing only takes longer.
-    let mut cuts = cuts(lake).await.unwrap_or_default();
+    let mut cuts = split_keys(lake).await.unwrap_or_default();
     cuts.retain(|cut| cut > last);
     cuts.sort_unstable();
     cuts.dedup();
@@ -59,7 +59,7 @@ async fn in_parts(lake: &Lake, listing: Objects, last: &Path) -> Objects {
 }
 
 /// Keys that divide a table's objects about evenly.
-async fn cuts(lake: &Lake) -> Result<Vec<Path>, CoreError> {
+async fn split_keys(lake: &Lake) -> Result<Vec<Path>, CoreError> {
     let Some(oldest) = lake.oldest_version().await? else { return Ok(Vec::new()) };
     let versions = latest_version(lake, oldest).await? - oldest;
     let of_part = |part: u64| {

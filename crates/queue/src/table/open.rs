@@ -15,7 +15,7 @@ use crate::blocking::spawn_blocking;
 use crate::data::columns::OptionalColumn;
 use crate::error::CoreError;
 use crate::log::entries::Entries;
-use crate::log::entry::{Entry, Metadata, Protocol, through_json};
+use crate::log::entry::{Entry, Metadata, Protocol, convert_via_json};
 use crate::log::kernel::engine;
 use crate::log::lake::Lake;
 use crate::storage::{RequestFailed, one_line};
@@ -71,7 +71,7 @@ pub(crate) async fn open(lake: &Lake) -> Result<Opened, CoreError> {
     };
     let latest = lake.store().unless_stalled(what, latest).await;
     let latest = latest.map_err(|outage| lake.stalled(what(), outage))?;
-    if latest.as_ref().is_err_and(CoreError::is_of_a_broken_table) {
+    if latest.as_ref().is_err_and(CoreError::is_broken_table) {
         refuse_while_deleting(lake, "open").await?;
     }
     let (version, protocol, metadata, snapshot) = latest?;
@@ -104,7 +104,7 @@ pub(crate) async fn metadata_of_checkpoint(lake: &Lake) -> Result<Option<Metadat
 
 pub(crate) fn protocol_and_metadata(snapshot: &Snapshot) -> serde_json::Result<(Protocol, Metadata)> {
     let configuration = snapshot.table_configuration();
-    Ok((through_json(configuration.protocol())?, through_json(configuration.metadata())?))
+    Ok((convert_via_json(configuration.protocol())?, convert_via_json(configuration.metadata())?))
 }
 
 /// The kernel's snapshot of the table at a version, or at the latest one. If `_last_checkpoint` names a checkpoint that is

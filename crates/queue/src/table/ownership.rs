@@ -166,7 +166,7 @@ pub(super) async fn is_made_by_s3mq(lake: &Lake) -> Result<bool, CoreError> {
     // If the log was cleaned, its last checkpoint has the `metaData`.
     match open(lake).await {
         Ok(opened) => return Ok(is_created_by_s3mq(&opened.metadata)),
-        Err(error) if error.is_of_a_broken_table() => {}
+        Err(error) if error.is_broken_table() => {}
         Err(error) => return Err(error),
     }
     // A stray entry may have put a gap after it.

@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 use super::checkpoint::last_checkpoint;
 use super::key_forms::is_data_file;
-use crate::blocking::off_the_runtime;
+use crate::blocking::offload;
 use crate::error::CoreError;
 use crate::log::file_names::{checkpoint_name, version_of_log_file};
 use crate::log::lake::Lake;
@@ -79,7 +79,7 @@ async fn first_checkpoint(lake: &Lake, versions: Range<u64>) -> Result<Option<u6
 async fn total(lake: &Lake, version: u64) -> Result<Option<u64>, CoreError> {
     let key = lake.prefix().child("_delta_log").join(&checkpoint_name(version));
     let Some(checkpoint) = lake.read_file(&key).await? else { return Ok(None) };
-    off_the_runtime(checkpoint.len(), move || parse(checkpoint)).await
+    offload(checkpoint.len(), move || parse(checkpoint)).await
 }
 
 fn parse(checkpoint: Bytes) -> Option<u64> {

@@ -91,7 +91,7 @@ impl Schedule {
         let stored = |file| _ = is_in_time && prefetch.start(file);
         self.is_prompted = tokio::select! {
             biased;
-            () = self.hints.until_named(version, stored) => true,
+            () = self.hints.wait_for_version(version, stored) => true,
             () = self.timer.until_ns(self.poll_at_ns) => false,
         };
         // Where keys are locked, a guess would get in the way of the file's PUT.
@@ -127,7 +127,7 @@ impl Schedule {
     /// Notes that `version` isn't there.
     pub(crate) fn miss(&mut self, version: u64, asked: RequestTimes) {
         if std::mem::take(&mut self.is_prompted) {
-            self.hints.misled();
+            self.hints.note_false_hint();
         }
         self.has_missed = true;
         self.poll_at_ns = match (self.poll, self.predictor(version)) {

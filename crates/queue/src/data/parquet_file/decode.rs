@@ -19,7 +19,7 @@ use parquet::arrow::arrow_reader::{
     ArrowReaderMetadata, ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder,
 };
 
-use super::{Found, Opened, expect_rows, guard, unless_panicking};
+use super::{Found, Opened, catch_panic, expect_rows, guard};
 use crate::data::columns::DEAD_LETTER;
 
 /// Consecutive rows of a data file: all of them, or as many as the memory bound allows.
@@ -97,7 +97,7 @@ pub(crate) struct Decoder {
 impl Decoder {
     /// Decodes the next part, or says what is wrong with the file. Never panics.
     pub(crate) fn next_part(&mut self) -> Result<Decoded, String> {
-        unless_panicking(|| self.decode())
+        catch_panic(|| self.decode())
     }
 
     fn decode(&mut self) -> Result<Decoded, String> {

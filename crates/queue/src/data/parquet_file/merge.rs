@@ -10,14 +10,14 @@ use parquet::errors::Result as ParquetResult;
 use parquet::file::properties::WriterProperties;
 use parquet::schema::types::ColumnPath;
 
-use super::{CREATED_BY, Opened, checksum, expect_rows, unless_panicking};
+use super::{CREATED_BY, Opened, catch_panic, checksum, expect_rows};
 use crate::data::columns::{PRODUCER, SEQ};
 
 /// Makes one file with the rows of these in the same order, and with every column that any of them has. It is compressed
 /// and has statistics, since it is for readers of the table: consumers get the original files.
 pub(crate) fn merge(files: Vec<Opened>) -> Result<Bytes, String> {
     let expected = files.iter().map(|file| file.rows).sum();
-    let (merged, rows) = unless_panicking(|| write(files).map_err(|error| error.to_string()))?;
+    let (merged, rows) = catch_panic(|| write(files).map_err(|error| error.to_string()))?;
     expect_rows(rows, expected).map(|()| merged)
 }
 
@@ -27,7 +27,7 @@ impl Opened {
         let reader =
             ParquetRecordBatchReaderBuilder::new_with_metadata(self.file.clone(), self.footer.clone());
         let read = || -> ParquetResult<()> { reader.build()?.try_for_each(|batch| Ok(batch.map(drop)?)) };
-        unless_panicking(|| read().map_err(|error| error.to_string())).map(|()| self)
+        catch_panic(|| read().map_err(|error| error.to_string())).map(|()| self)
     }
 }
 

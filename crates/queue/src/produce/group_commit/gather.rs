@@ -71,7 +71,7 @@ impl Gatherer {
         versions: RangeInclusive<u64>,
     ) -> Result<impl Iterator<Item = &StoredFile> + use<'_>, CoreError> {
         if self.is_stale() {
-            self.rest();
+            self.stop_listening();
         }
         self.gathered_ns = boottime_ns();
         self.events.get_or_insert_with(|| self.lake.store().listen(&self.lake.prefix().child(DIRECTORY)));
@@ -104,7 +104,7 @@ impl Gatherer {
     }
 
     /// Stops listening, and forgets the files.
-    pub(super) fn rest(&mut self) {
+    pub(super) fn stop_listening(&mut self) {
         (self.events, self.hears) = (None, false);
         self.files.clear();
     }
@@ -118,17 +118,17 @@ impl Gatherer {
                 (Some(events), Missing::Regular) => (events, for_regular),
             };
             let Ok(Some(created)) = timeout_at(deadline, events.recv()).await else { return };
-            self.heard(created);
+            self.on_created(created);
         }
     }
 
     fn take_events(&mut self) {
         while let Some(created) = self.events.as_mut().and_then(|events| events.try_recv().ok()) {
-            self.heard(created);
+            self.on_created(created);
         }
     }
 
-    fn heard(&mut self, created: Created) {
+    fn on_created(&mut self, created: Created) {
         match created.key.filename().and_then(Announcement::parse) {
             Some(Announcement { origin, .. }) if origin.by == self.by => {
                 self.heard_own = Some(origin.first_seq)

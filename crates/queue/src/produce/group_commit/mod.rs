@@ -180,11 +180,11 @@ impl GroupCommit {
     async fn wait_and_commit(&mut self, committer: &mut Committer) -> Result<Committed, NotCommitted> {
         let stored = Instant::now();
         // They may have been committed together with earlier files of ours.
-        self.are_needed()?;
+        self.drop_committed()?;
         let is_listed_before = self.own_announced_after() + MAX_VERSIONS_AGO;
         while self.leader.is_some() && self.tip.get().version < is_listed_before {
             self.wait_for_the_leader().await;
-            committer.read_on(self).await?;
+            committer.read_to_tip(self).await?;
             self.leader =
                 self.leader.filter(|_| stored.elapsed() <= self.interval * LEADER_TIMEOUT_INTERVALS);
         }
@@ -210,14 +210,14 @@ impl GroupCommit {
 
     /// Waits until the leader has probably committed. No message waits for this, so consumers get to read the entry first.
     async fn wait_for_the_leader(&mut self) {
-        self.gatherer.rest();
+        self.gatherer.stop_listening();
         let listen = || Hints::listen(&self.lake, &self.lake.prefix().child("_delta_log"));
         let hints = self.hints.get_or_insert_with(listen);
         // Not half an interval: a leader that waits for a late file commits just then.
         tokio::time::sleep(self.interval * 2 / 3).await;
         if hints.are_reliable() {
             // A GET would get in the way of a commit that is late.
-            let named = hints.until_named(self.tip.get().version + 1, drop);
+            let named = hints.wait_for_version(self.tip.get().version + 1, drop);
             let _ = tokio::time::timeout(self.interval, named).await;
         }
     }
@@ -229,7 +229,7 @@ impl GroupCommit {
     }
 
     /// Drops our files that are committed. Fails with [`NotCommitted::Unneeded`] if none are left.
-    fn are_needed(&mut self) -> Result<(), NotCommitted> {
+    fn drop_committed(&mut self) -> Result<(), NotCommitted> {
         let next_seq = self.next_seq(self.by);
         self.own.retain(|file| file.origin.first_seq >= next_seq);
         if self.own.is_empty() { Err(NotCommitted::Unneeded) } else { Ok(()) }
@@ -307,7 +307,7 @@ impl Proposal for GroupCommit {
         // In an entry, the files of the producer that committed it come first.
         self.leader = origins().next().map(|origin| origin.by);
         self.committed_by_another = (version, entry.commit_id.unwrap_or_default());
-        self.are_needed()
+        self.drop_committed()
     }
 
     fn skipped(&mut self, next: u64) -> Result<(), NotCommitted> {

@@ -88,7 +88,10 @@ impl Login {
 }
 
 /// Goes on if the caller gives up: a refresh token that has been replaced but not saved is lost.
-pub(super) async fn ask(provider: SharedCredentialsProvider, turn: Option<RenewalLock>) -> provider::Result {
+pub(super) async fn fetch(
+    provider: SharedCredentialsProvider,
+    turn: Option<RenewalLock>,
+) -> provider::Result {
     let asking = tokio::spawn(async move {
         let _turn = turn;
         let given = timeout(LONGEST_RENEWAL, provider.provide_credentials()).await;

@@ -53,7 +53,7 @@ impl Subscription {
         State::of_type(cursor.as_ref().map(|(record, _)| record), lake, &name, subscription_type)?;
         let has_members = subscription_type.has_members();
         let (taken, has_waited) = match has_members {
-            true => (take_part(lake, &name, id, &options).await?, false),
+            true => (join_as_member(lake, &name, id, &options).await?, false),
             false => take_over(lake, &name, id, &options).await?,
         };
         let taken = taken.with_conditions().await?;
@@ -191,7 +191,7 @@ async fn take_over(
 }
 
 /// Takes the lease of a consumer's own object in a `shared` or `key_shared` subscription.
-async fn take_part(
+async fn join_as_member(
     lake: &Lake,
     name: &SubscriptionName,
     id: Uuid,

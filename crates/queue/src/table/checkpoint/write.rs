@@ -40,12 +40,12 @@ pub(crate) async fn make_checkpoint(
         Ok(thread) if crate::simulation::is_running() => {
             thread.join().map(|()| answer).unwrap().await.unwrap()
         }
-        Ok(_) => answer.await.unwrap_or_else(|_| nothing("its thread ended".to_owned())),
-        Err(error) => nothing(error.to_string()),
+        Ok(_) => answer.await.unwrap_or_else(|_| failed("its thread ended".to_owned())),
+        Err(error) => failed(error.to_string()),
     }
 }
 
-fn nothing(problem: String) -> CheckpointAnswer {
+fn failed(problem: String) -> CheckpointAnswer {
     (Requests::default(), Err(CoreError::Checkpoint(problem)))
 }
 
@@ -66,7 +66,7 @@ fn on_this_thread(
     let runtime = match runtime {
         Ok(runtime) => runtime,
         Err(error) => {
-            let _ = done.send(nothing(error.to_string()));
+            let _ = done.send(failed(error.to_string()));
             return;
         }
     };
@@ -77,7 +77,7 @@ fn on_this_thread(
     runtime.block_on(async {
         let made = async move {
             let store = lake.store().connect_observed(reads.clone()).await;
-            let store = store.map_err(|error| nothing(error.to_string()))?;
+            let store = store.map_err(|error| failed(error.to_string()))?;
             let made = match Lake::new(&store, lake.prefix().clone()) {
                 Ok(own) => store
                     .unless_full(write(own, reads, entries, version, options, call))
@@ -110,7 +110,9 @@ async fn write(
     if let Some((&first, entry)) = options.entries.first_key_value()
         && lake.read_entry(first).await?.as_ref() == Some(entry)
     {
-        reads.know(options.entries.iter().map(|(version, entry)| (lake.entry_key(*version), entry.clone())));
+        reads.prefill(
+            options.entries.iter().map(|(version, entry)| (lake.entry_key(*version), entry.clone())),
+        );
     }
     let entry = lake.head(&lake.entry_key(version)).await?;
     let what = || format!("the checkpoint of version {version} of {}", lake.describe());

@@ -24,7 +24,7 @@ use crate::table::transaction::{TxnProposal, last_transactions};
 const MAX_FILLED: u64 = 1_000;
 
 /// Makes the log in the place of `lake` whole again, if `entry` has strayed into it at this version.
-pub(super) fn mend<'a>(
+pub(super) fn repair<'a>(
     lake: &'a Lake,
     version: u64,
     entry: &'a Bytes,
@@ -32,7 +32,7 @@ pub(super) fn mend<'a>(
 ) -> BoxFuture<'a, ()> {
     // Boxed, since mending commits in turn.
     Box::pin(async move {
-        if let Err(error) = try_to_mend(lake, version, entry, files).await {
+        if let Err(error) = try_repair(lake, version, entry, files).await {
             tracing::warn!(
                 "version {version} of {} may be of the table that was deleted: {error}",
                 lake.describe()
@@ -41,12 +41,7 @@ pub(super) fn mend<'a>(
     })
 }
 
-async fn try_to_mend(
-    lake: &Lake,
-    version: u64,
-    entry: &Bytes,
-    files: &[StoredFile],
-) -> Result<(), CoreError> {
+async fn try_repair(lake: &Lake, version: u64, entry: &Bytes, files: &[StoredFile]) -> Result<(), CoreError> {
     let (new, asked) = (Lake::new(lake.store(), lake.prefix().clone())?.bound(), Instant::now());
     if new.read_entry(version).await?.as_ref() != Some(entry) || !has_table(&new).await? {
         return Ok(());

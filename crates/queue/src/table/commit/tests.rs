@@ -115,15 +115,15 @@ async fn a_version_that_cannot_be_read_is_not_passed_over() {
 async fn with_company_the_tip_is_known_before_the_put() {
     let (_server, lake) = table().await;
     let [mut ours, mut other] = [(); 2].map(|()| Committer::after(lake.clone(), 1, Instant::now()));
-    assert!(!ours.has_company());
+    assert!(!ours.is_contended());
     let mut conflicts = Vec::new();
     for _ in 0..10 {
         for _ in 0..20 {
             let (commit_id, bytes) = entry();
             other.commit(bytes, commit_id).await.unwrap();
         }
-        if ours.has_company() {
-            ours.look_ahead().await.unwrap();
+        if ours.is_contended() {
+            ours.catch_up().await.unwrap();
         }
         let (commit_id, bytes) = entry();
         conflicts.push(ours.commit(bytes, commit_id).await.unwrap().conflicts);
@@ -144,7 +144,7 @@ async fn whoever_is_alone_again_looks_no_further() {
         let (commit_id, bytes) = entry();
         ours.commit(bytes, commit_id).await.unwrap();
     }
-    assert!(!ours.has_company());
+    assert!(!ours.is_contended());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -249,7 +249,7 @@ async fn a_commit_below_a_cleaned_log_is_never_acknowledged() {
     let (commit_id, bytes) = entry();
     assert!(matches!(lake.write_entry(2, bytes, commit_id).await.unwrap(), (Written::Yes, 1)));
     committer.stale_after = Duration::ZERO;
-    let error = committer.landed(Instant::now(), 0).await.unwrap_err();
+    let error = committer.confirm_commit(Instant::now(), 0).await.unwrap_err();
     assert!(matches!(error, CoreError::Commit { version: 2, attempts: 1, .. }), "{error}");
     assert!(error.to_string().contains("cleaned"), "{error}");
 }
@@ -272,7 +272,7 @@ async fn a_commit_below_a_checkpoint_is_never_acknowledged() {
         let (commit_id, bytes) = entry();
         assert!(matches!(lake.write_entry(2, bytes, commit_id).await.unwrap(), (Written::Yes, 1)));
         committer.stale_after = Duration::ZERO;
-        let error = committer.landed(Instant::now(), 0).await.unwrap_err();
+        let error = committer.confirm_commit(Instant::now(), 0).await.unwrap_err();
         assert!(error.to_string().contains("cleaned"), "{others}: {error}");
     }
 }
@@ -306,11 +306,11 @@ async fn what_a_late_answer_shows_is_as_old_as_the_question() {
     // Another's version 2 is read, which takes its time.
     Producer::open(&lake, ProducerOptions::default()).await.unwrap().finish().await.unwrap();
     let mut committer = Committer::after(lake.clone(), 1, Instant::now());
-    committer.look_ahead().await.unwrap();
+    committer.catch_up().await.unwrap();
     assert!(committer.tip_seen.elapsed() >= late);
     // So is the version before ours.
     (committer.next, committer.stale_after) = (3, Duration::ZERO);
-    assert!(committer.sees_the_tip().await.unwrap());
+    assert!(committer.tip_exists().await.unwrap());
     assert!(committer.tip_seen.elapsed() >= late);
 }
 
