@@ -13,7 +13,7 @@ use super::output::has_reader_left;
 use super::print::{Format, Printer};
 use super::{STOP_GRACE, parse_key_delimiter, within};
 use crate::exit::{Exit, Failure};
-use crate::model::units::{Seconds, count, parse_lease, parse_ms};
+use crate::model::units::{Seconds, count, parse_ms};
 use crate::output::console::warn;
 use crate::output::metrics::MetricsArgs;
 use crate::transport::delta::resolve_start;
@@ -59,7 +59,7 @@ pub(crate) struct ReceiveOptions {
     subscription_type: Option<SubscriptionType>,
 
     /// How long the messages of a crashed or frozen consumer stay reserved for it
-    #[arg(long, value_name = "SECONDS", default_value = "3", value_parser = parse_lease, requires = "subscription")]
+    #[arg(long, value_name = "SECONDS", default_value = "3", requires = "subscription")]
     lease_seconds: Seconds,
 
     /// Longest time between two saves of acknowledgements; never more than a third of --lease-seconds

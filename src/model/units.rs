@@ -149,15 +149,6 @@ pub fn parse_ms(text: &str) -> Result<u64, String> {
     }
 }
 
-/// Parses the duration of a subscription's lease.
-pub(crate) fn parse_lease(text: &str) -> Result<Seconds, String> {
-    let (lease, least) = (text.parse::<Seconds>()?, s3mq_queue::Lease::MIN_DURATION);
-    match lease.as_duration() < least {
-        true => Err(format!("must be at least {least:?}: a shorter lease runs out before it is renewed")),
-        false => Ok(lease),
-    }
-}
-
 /// Messages a second: positive, at most [`Rate::MAX`], exact to a millionth. In results it is a number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(into = "f64", try_from = "f64")]

@@ -182,12 +182,6 @@ fn what_could_not_be_written_is_not_acknowledged() {
 }
 
 #[test]
-fn a_lease_that_is_too_short_is_refused() {
-    let refused = receive(&Store::start(), "--subscription s --lease-seconds 0.001").run();
-    refused.refuses(&["--lease-seconds", "at least 100ms"]);
-}
-
-#[test]
 fn a_closed_output_is_refused_and_dev_null_is_not() {
     let store = Store::start();
     send(&store, "", "a\nb\nc\n").exits(0);

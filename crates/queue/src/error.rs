@@ -2,7 +2,6 @@
 
 use std::fmt;
 use std::ops::RangeInclusive;
-use std::time::Duration;
 
 use object_store::path::Path;
 use tokio::task::JoinError;
@@ -101,8 +100,6 @@ pub(crate) enum CoreError {
     Superseded { key: Path, generation: u64, holder: String },
     #[error("an object is at {0} that s3mq didn't write")]
     LeaseForeign(Path),
-    #[error("a lease of {given:?} would run out before it is renewed; give at least {least:?}")]
-    LeaseTooShort { given: Duration, least: Duration },
     #[error("the lease {0} has ended")]
     LeaseEnded(Path),
     #[error("the store doesn't keep to the condition of a PUT of {0} (`If-Match` and the ETag that it gave)")]
@@ -181,10 +178,9 @@ impl Obstacle {
 impl CoreError {
     pub(crate) fn kind(&self) -> ErrorKind {
         match self {
-            Self::OutsideLog { .. }
-            | Self::LeaseTooShort { .. }
-            | Self::OtherType { .. }
-            | Self::NotCumulative { .. } => ErrorKind::Invalid,
+            Self::OutsideLog { .. } | Self::OtherType { .. } | Self::NotCumulative { .. } => {
+                ErrorKind::Invalid
+            }
             Self::Storage(_) | Self::LeaseStore { .. } if self.cause() == Cause::Credentials => {
                 ErrorKind::Credentials
             }

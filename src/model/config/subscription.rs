@@ -9,7 +9,7 @@ use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::model::units::{Seconds, count, parse_bytes, parse_lease, parse_ms, parse_seconds_or_none};
+use crate::model::units::{Seconds, count, parse_bytes, parse_ms, parse_seconds_or_none};
 use s3mq_queue::{ConsumerOptions, SubscriptionName, SubscriptionOptions, SubscriptionType};
 
 /// The timing that a consumer group has on Kafka by default: `session.timeout.ms` and `auto.commit.interval.ms`.
@@ -90,7 +90,7 @@ pub struct SubscriptionArgs {
     max_ack_holes: u32,
 
     /// How long the messages of a crashed or frozen consumer stay reserved for it
-    #[arg(long, value_name = "SECONDS", default_value = "3", value_parser = parse_lease, requires = "subscription")]
+    #[arg(long, value_name = "SECONDS", default_value = "3", requires = "subscription")]
     lease_seconds: Seconds,
 }
 

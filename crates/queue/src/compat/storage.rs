@@ -50,10 +50,7 @@ impl Lease {
         holder: &str,
         duration: Duration,
     ) -> Result<Self, LeaseError> {
-        Self::take(store, key.clone(), holder, duration).await.map_err(|error| match error {
-            error if error.is_lease_error() => error.into(),
-            error => LeaseError::Store { key, detail: error.to_string() },
-        })
+        Ok(Self::take(store, key, holder, duration).await?)
     }
 }
 

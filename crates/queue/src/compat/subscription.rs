@@ -17,7 +17,7 @@ pub struct SubscriptionOptions {
     pub subscription_type: SubscriptionType,
     /// How the table is read; `start` is where a new subscription begins.
     pub consumer: ConsumerOptions,
-    /// How long the messages of a crashed or frozen consumer stay reserved for it; at least 100 ms.
+    /// How long the messages of a crashed or frozen consumer stay reserved for it.
     pub lease: Duration,
     /// The longest time between two saves of acknowledgements; never more than a third of `lease`.
     pub ack_interval: Duration,

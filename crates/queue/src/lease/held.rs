@@ -144,12 +144,15 @@ struct LeaseStatus {
 }
 
 impl Lease {
-    /// The shortest duration. A lease that is shorter than a request runs out before its renewal is answered.
-    pub const MIN_DURATION: Duration = Duration::from_millis(100);
+    /// A lease that is shorter than a request runs out before its renewal is answered.
+    pub(crate) const MIN_DURATION: Duration = Duration::from_millis(100);
 
-    pub(crate) fn check_duration(given: Duration) -> Result<(), CoreError> {
+    /// For the released entry points that accept any duration.
+    pub(crate) fn warn_if_short(given: Duration) {
         let least = Self::MIN_DURATION;
-        if given < least { Err(CoreError::LeaseTooShort { given, least }) } else { Ok(()) }
+        if given < least {
+            tracing::warn!("a lease of {given:?} may run out before it is renewed; give at least {least:?}");
+        }
     }
 
     /// Takes the lease at `key` for `duration`; `holder` is shown to others.
@@ -160,7 +163,7 @@ impl Lease {
         duration: Duration,
     ) -> BoxFuture<'a, Result<Self, CoreError>> {
         Box::pin(async move {
-            Self::check_duration(duration)?;
+            Self::warn_if_short(duration);
             let (object, mut watch) = (LeaseObject::<()>::new(store, key), Watch::default());
             let taken = object.take(&mut watch, holder, duration, |_| Ok(()));
             Ok(taken.await?.keep(duration, || ()))

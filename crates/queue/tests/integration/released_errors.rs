@@ -54,13 +54,9 @@ async fn a_lock_that_cannot_be_taken_is_an_error_of_the_store() {
 }
 
 #[tokio::test]
-async fn a_lease_that_cannot_be_renewed_in_time_is_refused_before_any_request() {
+async fn a_lease_that_the_front_door_refuses_is_accepted() {
     let ((_server, lake), lease) = (lake().await, Duration::from_millis(1));
     let options = SubscriptionOptions { lease, ..SubscriptionOptions::default() };
-    let subscription = Subscription::open(&lake, "s".parse().unwrap(), options).await.unwrap_err();
-    let lease = Lease::acquire(lake.store(), "t/lease".into(), "me", lease).await.unwrap_err();
-    for error in [subscription.to_string(), lease.to_string()] {
-        assert!(error.contains("a lease of 1ms") && error.contains("at least 100ms"), "{error}");
-    }
-    assert_eq!(lake.store().requests().total(), 0);
+    Subscription::open(&lake, "s".parse().unwrap(), options).await.unwrap();
+    assert_eq!(Lease::acquire(lake.store(), "t/lease".into(), "me", lease).await.unwrap().generation(), 1);
 }

@@ -44,7 +44,7 @@ impl Subscription {
         name: SubscriptionName,
         options: SubscriptionOptions,
     ) -> Result<Self, CoreError> {
-        Lease::check_duration(options.lease)?;
+        Lease::warn_if_short(options.lease);
         let lake = &lake.bound();
         bind(lake, &name, options.consumer.start).await?;
         let (id, subscription_type) = (random::id(), options.subscription_type);
