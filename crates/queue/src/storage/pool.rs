@@ -5,7 +5,8 @@
 //!
 //! No request waits for a future that isn't polled, as delta-rs's kernel and cancelled calls leave them: each request of a
 //! burst has a task, which reads the whole answer. A pool also has places of its own for them, so that it goes on while
-//! another host hangs or another runtime stands still, and so that a commit or a lease doesn't wait behind a backlog.
+//! another host hangs or another runtime stands still. These are divided into [`lane`]s, so that a commit or a lease never
+//! waits behind data files.
 
 use std::sync::{Arc, LazyLock, OnceLock, Weak};
 use std::time::Duration;
@@ -27,11 +28,13 @@ use tokio::task::{JoinSet, spawn_blocking};
 use super::config::{Config, Trust};
 use super::error::StoreError;
 use super::http_settings::build;
+use super::purpose::Target;
 
 /// How long a connection of a burst is kept without a request.
 const BURST_IDLE: Duration = Duration::from_secs(2);
-/// The places that a pool has to itself in a burst, for reads and for writes each.
+/// The places that a pool has to itself in a burst, in each lane.
 const RESERVED: usize = 4;
+const LANES: usize = 6;
 
 static PLACES: LazyLock<Arc<Semaphore>> = LazyLock::new(|| Arc::new(Semaphore::new(burst_places())));
 /// The places of notification streams. Whoever has none polls.
@@ -49,6 +52,17 @@ pub(super) fn share_of_open_files(parts: u64) -> usize {
 
 fn burst_places() -> usize {
     share_of_open_files(4).clamp(2, 1024)
+}
+
+/// Data files, the log and all else (such as leases) each have one lane for reads and one for writes.
+fn lane(request: &HttpRequest) -> usize {
+    let path = request.uri().path();
+    let objects = match Target::new(path, None) {
+        Target::DataFile => 0,
+        _ if path.contains("/_delta_log/") => 1,
+        _ => 2,
+    };
+    2 * objects + usize::from(request.method().is_safe())
 }
 
 /// What stores must have in common to share connections.
@@ -73,8 +87,7 @@ pub(super) struct Pool {
     burst: tokio::sync::Mutex<Weak<HttpClient>>,
     /// Those of the process.
     places: Arc<Semaphore>,
-    reserved_reads: Semaphore,
-    reserved_writes: Semaphore,
+    reserved: [Semaphore; LANES],
     /// The SDK's own HTTP client, which sends few requests.
     pub(super) of_sdk: OnceLock<SharedHttpClient>,
 }
@@ -110,8 +123,7 @@ impl Pool {
             steady_places: Arc::new(Semaphore::new(steady_places)),
             burst: Default::default(),
             places,
-            reserved_reads: Semaphore::new(RESERVED),
-            reserved_writes: Semaphore::new(RESERVED),
+            reserved: [RESERVED; LANES].map(Semaphore::new),
             of_sdk: OnceLock::new(),
         })
     }
@@ -122,7 +134,7 @@ impl Pool {
 
     async fn send_in_burst(self: Arc<Self>, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let client = self.burst_client().await?;
-        let reserved = if request.method().is_safe() { &self.reserved_reads } else { &self.reserved_writes };
+        let reserved = &self.reserved[lane(&request)];
         let _place = tokio::select! {
             biased;
             place = self.places.acquire() => place,
@@ -191,12 +203,14 @@ mod tests {
 
     use super::*;
 
-    /// A server that holds its answers to GETs back while `answers` is false.
+    const FILE: &str = "q/held.parquet";
+
+    /// A server that holds its answers back for keys with `held` in them, while `answers` is false.
     struct Server {
         config: Config,
         answers: watch::Sender<bool>,
-        /// The GETs that have come.
-        gets: watch::Sender<usize>,
+        /// The requests for such keys that have come.
+        held: watch::Sender<usize>,
         sockets: watch::Sender<usize>,
     }
 
@@ -205,9 +219,9 @@ mod tests {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let endpoint = format!("http://{}", listener.local_addr().unwrap());
             let config = Config::of_server(&endpoint, "s3mq", "key", "secret").unwrap();
-            let (answers, gets, sockets) =
+            let (answers, held, sockets) =
                 (watch::Sender::new(answers), Default::default(), Default::default());
-            let server = Arc::new(Self { config, answers, gets, sockets });
+            let server = Arc::new(Self { config, answers, held, sockets });
             let serving = server.clone();
             tokio::spawn(async move {
                 while let Ok((mut socket, _)) = listener.accept().await {
@@ -215,9 +229,9 @@ mod tests {
                     server.sockets.send_modify(|open| *open += 1);
                     tokio::spawn(async move {
                         let mut request = [0; 1024];
-                        while socket.read(&mut request).await.is_ok_and(|length| length > 0) {
-                            if request.starts_with(b"GET") {
-                                server.gets.send_modify(|gets| *gets += 1);
+                        while let Ok(length @ 1..) = socket.read(&mut request).await {
+                            if String::from_utf8_lossy(&request[..length]).contains("held") {
+                                server.held.send_modify(|held| *held += 1);
                                 server.answers.subscribe().wait_for(|answers| *answers).await.unwrap();
                             }
                             let _ = socket.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok").await;
@@ -233,8 +247,9 @@ mod tests {
             Arc::new(Pool::new(&self.config, 2, places.clone()).unwrap()).client()
         }
 
-        async fn send(&self, client: &HttpClient, method: &str) {
-            let request = http::Request::builder().method(method).uri(self.config.bucket_url());
+        async fn send(&self, client: &HttpClient, method: &str, key: &str) {
+            let request =
+                http::Request::builder().method(method).uri(format!("{}/{key}", self.config.bucket_url()));
             let answer = client.execute(request.body(HttpRequestBody::empty()).unwrap()).await.unwrap();
             assert_eq!(answer.into_body().bytes().await.unwrap(), "ok");
         }
@@ -251,12 +266,12 @@ mod tests {
         let (hanging, other, places) =
             (Server::start(false).await, Server::start(true).await, Arc::new(Semaphore::new(10)));
         let (client, of_other) = (hanging.client(&places), other.client(&places));
-        let burst = join_all((0..100).map(|_| hanging.send(&client, "GET")));
+        let burst = join_all((0..100).map(|_| hanging.send(&client, "GET", FILE)));
         let meanwhile = async {
-            until(&hanging.gets, |gets| gets >= 2 + 10 + RESERVED).await;
-            hanging.send(&client, "PUT").await;
-            join_all((0..50).map(|_| other.send(&of_other, "GET"))).await;
-            assert_eq!(*hanging.gets.borrow(), 2 + 10 + RESERVED);
+            until(&hanging.held, |held| held >= 2 + 10 + RESERVED).await;
+            hanging.send(&client, "PUT", "q/part.parquet").await;
+            join_all((0..50).map(|_| other.send(&of_other, "GET", FILE))).await;
+            assert_eq!(*hanging.held.borrow(), 2 + 10 + RESERVED);
             hanging.answers.send_replace(true);
         };
         tokio::join!(burst, meanwhile);
@@ -264,12 +279,34 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn leases_and_commits_pass_data_files_that_hang() {
+        let server = Server::start(false).await;
+        let client = server.client(&Arc::new(Semaphore::new(10)));
+        let many = |method, key| join_all([(); 50].map(|()| server.send(&client, method, key)));
+        let passes = async |key, lanes| {
+            until(&server.held, |held| held >= 2 + 10 + lanes * RESERVED).await;
+            tokio::join!(many("GET", key), many("PUT", key));
+            assert_eq!(*server.held.borrow(), 2 + 10 + lanes * RESERVED);
+        };
+        let meanwhile = async {
+            passes("q/_delta_log/00000000000000000007.json", 2).await;
+            // A lease passes entries that are read ahead, too.
+            tokio::join!(many("GET", "q/_delta_log/held.json"), async {
+                passes("q/_s3mq/subscriptions/a/cursor.json", 3).await;
+                passes("any/lease", 3).await;
+                server.answers.send_replace(true);
+            });
+        };
+        tokio::join!(many("GET", FILE), many("PUT", FILE), meanwhile);
+    }
+
+    #[tokio::test]
     async fn requests_that_are_not_polled_hold_up_no_others() {
         let server = Server::start(true).await;
         let client = server.client(&Arc::new(Semaphore::new(1)));
-        let mut left: Vec<_> = (0..20).map(|_| Box::pin(server.send(&client, "GET"))).collect();
+        let mut left: Vec<_> = (0..20).map(|_| Box::pin(server.send(&client, "GET", FILE))).collect();
         assert!(left.iter_mut().all(|request| request.now_or_never().is_none()));
-        server.send(&client, "GET").await;
+        server.send(&client, "GET", FILE).await;
     }
 
     #[tokio::test]
