@@ -1,6 +1,6 @@
 //! Consumers and producers that are far behind.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use object_store::ObjectStoreExt;
 use s3mq_queue::storage::Purpose::{CommitGetHit, CommitGetMiss, DataGet};
@@ -10,6 +10,7 @@ use s3mq_queue::{
     Start, maintain, preload,
 };
 use s3mq_server::{Faults, Server};
+use tokio::task::spawn_blocking;
 
 use crate::common::TestStore;
 use crate::common::streams::*;
@@ -46,17 +47,27 @@ fn from(start: Start) -> ConsumerOptions {
     ConsumerOptions { start, poll: Poll::Fixed { interval: Duration::from_secs(600) }, ..options() }
 }
 
-async fn until(holds: impl Fn() -> bool) {
-    let wait = async {
-        while !holds() {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    tokio::time::timeout(DEADLINE, wait).await.unwrap();
+/// Keeps Tokio's paused clock from advancing while the result lives. A reader takes a busy machine for a slow caller: it
+/// reads less far ahead, and requests entries again that have waited.
+fn stop_the_clock() -> impl Sized {
+    let (stopped, ended) = std::sync::mpsc::channel::<()>();
+    // The clock doesn't advance while a blocking task runs. If a test hangs, its deadlines expire after this one.
+    spawn_blocking(move || ended.recv_timeout(5 * DEADLINE));
+    stopped
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn until(holds: impl Fn() -> bool) {
+    let deadline = Instant::now() + DEADLINE;
+    while !holds() {
+        assert!(Instant::now() < deadline, "it didn't happen");
+        // Tokio's clock may be stopped.
+        spawn_blocking(|| std::thread::sleep(Duration::from_millis(10))).await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_backlog_takes_one_get_for_each_entry_and_file_and_none_beyond_its_end() {
+    let _stopped = stop_the_clock();
     let store = TestStore::embedded().await;
     for checkpoint_interval in [0, 200] {
         let lake = unhedged(&lake(&store, "backlog"));
@@ -77,8 +88,9 @@ const STALL: &str = "[[rule]]\nmethod = 'GET'\nkey = '*/00000000000000000150.jso
 const COUNT: &str =
     "[[rule]]\nmethod = 'GET'\nkey = '*/0000000000000000016*.json'\naction = 'delay'\ndelay_ms = 1";
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn entries_are_read_ahead_whether_the_backlog_was_there_at_first_or_not() {
+    let _stopped = stop_the_clock();
     let store = TestStore::embedded().await;
     for was_there in [true, false] {
         let lake = lake(&store, "ahead");
@@ -96,8 +108,9 @@ async fn entries_are_read_ahead_whether_the_backlog_was_there_at_first_or_not() 
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_producer_that_comes_back_reads_what_it_missed_and_commits_after_it() {
+    let _stopped = stop_the_clock();
     let store = TestStore::embedded().await;
     let lake = lake(&store, "back");
     fill(&lake, 1, 0).await;
@@ -123,8 +136,9 @@ async fn a_gap_within_a_backlog_is_named_after_all_that_came_before_it() {
     assert!(matches!(&error, QueueError::Gap { missing, next: 42 } if *missing == (40..=41)), "{error}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn entries_that_were_read_ahead_are_not_believed_after_a_pause() {
+    let _stopped = stop_the_clock();
     let store = TestStore::embedded().await;
     let lake = lake(&store, "paused");
     fill(&lake, 40, 40).await;
@@ -137,7 +151,8 @@ async fn entries_that_were_read_ahead_are_not_believed_after_a_pause() {
     for file in data_files(&store, &lake).await.iter().filter(|file| !file.as_ref().contains("_delta_log")) {
         store.store.objects().delete(file).await.unwrap();
     }
-    tokio::time::sleep(Duration::from_millis(2_100)).await;
+    tokio::time::advance(Duration::from_millis(2_100)).await;
+    tokio::time::resume();
     drop(first);
     // It had passed version 2 already.
     assert!(matches!(next(&mut consumer).await.unwrap(), Received::Lost(_)));
