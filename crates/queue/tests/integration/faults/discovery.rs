@@ -137,29 +137,44 @@ async fn polls_stay_out_of_the_way_of_commits_where_keys_are_locked() {
 /// Commits take long, so that a consumer has the time to fetch each file before.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_file_is_fetched_before_its_commit_and_not_delivered_without_it() {
-    let refused = commits("nth = 12\naction = 'status'\nstatus = 403");
-    for head in ["notifications = true", ""] {
-        let store = store(model(head, 30, 5), Some(&refused)).await;
-        let (writer, reader) = (connect(&store).await, connect(&store).await);
-        let reader = unhedged(&reader);
-        let mut producer = Producer::open(&writer, producing(None)).await.unwrap();
-        let mut consumer = consumer(&reader, Start::Latest).await;
-        for _ in 0..10 {
-            producer.append(Batch::from_iter(["committed"])).await.unwrap();
-            next(&mut consumer).await.unwrap();
-        }
-        let before = sent(&reader, Purpose::DataGet);
-        producer.append(Batch::from_iter(["refused"])).await.unwrap();
-        producer.finish().await.unwrap_err();
-        let fetched = async {
-            while sent(&reader, Purpose::DataGet) == before {
-                tokio::time::sleep(INTERVAL / 10).await;
-            }
-        };
-        tokio::time::timeout(DEADLINE, fetched).await.expect(head);
-        consumer.ask();
-        assert!(consumer.next_or_nothing().await.unwrap().is_none());
+    for notifies in [true, false] {
+        let fetched = async { while !fetches_the_file_of_a_refused_commit(notifies).await {} };
+        tokio::time::timeout(5 * DEADLINE, fetched).await.unwrap();
     }
+}
+
+/// Returns false only if the consumer had a reason not to, as it may on a busy machine.
+async fn fetches_the_file_of_a_refused_commit(notifies: bool) -> bool {
+    let refused = commits("nth = 12\naction = 'status'\nstatus = 403");
+    let store = store(model(&format!("notifications = {notifies}"), 30, 5), Some(&refused)).await;
+    let (writer, reader) = (connect(&store).await, unhedged(&connect(&store).await));
+    let mut producer = Producer::open(&writer, producing(None)).await.unwrap();
+    let mut consumer = consumer(&reader, Start::Latest).await;
+    let (mut notified, mut gets) = ([0; 10], [0; 10]);
+    for batch in 0..10 {
+        producer.append(Batch::from_iter(["committed"])).await.unwrap();
+        next(&mut consumer).await.unwrap();
+        (notified[batch], gets[batch]) = (reader.discovery().notified, sent(&reader, Purpose::DataGet));
+    }
+    let has_to = match notifies {
+        // It relies on notifications if no poll has overtaken the last three.
+        true => notified[9] - notified[6] == 3,
+        // It has one of its four guesses left; one of these GETs was that of the last file.
+        false => gets[9] - gets[8] <= 4,
+    };
+    producer.append(Batch::from_iter(["refused"])).await.unwrap();
+    producer.finish().await.unwrap_err();
+    let fetched = async {
+        while sent(&reader, Purpose::DataGet) == gets[9] {
+            tokio::time::sleep(INTERVAL / 10).await;
+        }
+    };
+    let is_fetched =
+        tokio::time::timeout(if has_to { DEADLINE } else { 10 * INTERVAL }, fetched).await.is_ok();
+    assert!(is_fetched || !has_to, "{notifies}: {notified:?} {gets:?}");
+    consumer.ask();
+    assert!(consumer.next_or_nothing().await.unwrap().is_none());
+    is_fetched
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
