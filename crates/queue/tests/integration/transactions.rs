@@ -3,7 +3,7 @@
 use crate::common::TestStore;
 use crate::common::streams::*;
 use s3mq_queue::{
-    Batch, Consumer, Lake, ProducerOptions, QueueError, Received, Transaction, TransactionalProducer,
+    Batch, Consumer, Lake, Notice, ProducerOptions, QueueError, Received, Transaction, TransactionalProducer,
 };
 
 on_every_store!(
@@ -93,7 +93,9 @@ async fn applications_dont_get_in_each_others_way(store: &TestStore) {
 
 async fn numbers_outlive_the_log_that_set_them(store: &TestStore) {
     let lake = lake(store, "cleaned");
-    let options = ProducerOptions { checkpoint_interval: 4, ..ProducerOptions::default() };
+    let (notices, mut told) = tokio::sync::mpsc::unbounded_channel();
+    let options =
+        ProducerOptions { checkpoint_interval: 4, notices: Some(notices), ..ProducerOptions::default() };
     let mut producer = TransactionalProducer::open(&lake, options).await.unwrap();
     producer.append(batch(&["0"]), &set("rare", None, 9)).await.unwrap();
     for number in 1..6 {
@@ -102,7 +104,9 @@ async fn numbers_outlive_the_log_that_set_them(store: &TestStore) {
             .await
             .unwrap();
     }
-    // It waits for the checkpoint.
+    // `finish` would abandon a checkpoint that is slow.
+    let checkpoint = async { while !matches!(told.recv().await.unwrap(), Notice::Checkpoint(_)) {} };
+    tokio::time::timeout(DEADLINE, checkpoint).await.unwrap();
     producer.finish().await.unwrap();
     clean(store, &lake, 0..4).await;
     assert_eq!(open(&lake).await.last_txns(["rare", "often"]).await.unwrap(), [Some(9), Some(5)]);
