@@ -281,6 +281,30 @@ fn a_message_that_two_handlers_bury_is_one_dead_letter() {
 }
 
 #[test]
+fn a_message_that_is_buried_again_after_a_seek_or_a_deletion_is_another_dead_letter() {
+    for subscription_type in [Exclusive, KeyShared] {
+        with_queue(0, async |queue, _| {
+            send(&queue, &["ann.1"]).await;
+            let reasons = ["first", "after a seek", "after another", "after a deletion"];
+            for reason in reasons {
+                // The count outlives a consumer.
+                subscription(&queue, subscription_type).open().await.unwrap().close().await.unwrap();
+                let mut handler = subscription(&queue, subscription_type).open().await.unwrap();
+                let message = expect(&mut handler, "ann.1").await;
+                message.bury(reason);
+                handler.close().await.unwrap();
+                match reason {
+                    "after another" => queue.delete_subscription("s").await.unwrap(),
+                    _ => _ = queue.seek_position("s", message.position()).await.unwrap(),
+                }
+            }
+            let found: Vec<_> = dead_letters(&queue).await.into_iter().map(|(_, dead)| dead.reason).collect();
+            assert_eq!(found, reasons);
+        });
+    }
+}
+
+#[test]
 fn a_message_that_cannot_be_buried_is_reported_and_kept() {
     with_queue(0, async |queue, bucket| {
         send(&queue, &["good", "bad"]).await;

@@ -97,7 +97,8 @@ impl SubscriptionHandle {
                 dead.iter().any(|dead| slots.is_suspected(&dead.messages))
             };
             if !dead.is_empty() {
-                Box::pin(table.add(&dead, may_be_there)).await?;
+                let seeks = self.slots.lock().seeks;
+                Box::pin(table.add(&dead, seeks, may_be_there)).await?;
             }
             for Dead { messages, .. } in dead {
                 self.progress.lock().activity.dead_lettered += messages.len() as u64;

@@ -61,8 +61,14 @@ impl DeadLetters {
         Ok(Self { lake, origin, subscription: subscription.clone(), opened: None, checkpoints })
     }
 
-    /// Adds messages in one commit, each once. `may_be_there` says whether some of them may have been added already.
-    pub(super) async fn add(&mut self, dead: &[Dead], may_be_there: bool) -> Result<(), CoreError> {
+    /// Adds messages in one commit, each once for this count of seeks. `may_be_there` says whether some of them may have been
+    /// added already.
+    pub(super) async fn add(
+        &mut self,
+        dead: &[Dead],
+        seeks: u64,
+        may_be_there: bool,
+    ) -> Result<(), CoreError> {
         // The messages are acknowledged next, so they must not go into a log that was deleted.
         if let Some(table) = &mut self.opened {
             match table.check_table().await {
@@ -85,7 +91,8 @@ impl DeadLetters {
             };
             let mut missing = dead.to_vec();
             if may_be_there {
-                let app_ids: Vec<_> = self.transactions(dead).into_iter().map(|txn| txn.app_id).collect();
+                let app_ids: Vec<_> =
+                    self.transactions(dead, seeks).into_iter().map(|txn| txn.app_id).collect();
                 let found =
                     last_transactions(&self.lake, table.tip(), app_ids.iter().cloned().collect()).await?;
                 let each = dead.iter().flat_map(Dead::singles).zip(app_ids);
@@ -97,8 +104,13 @@ impl DeadLetters {
                 let (path, size) = (format!("part-{}.parquet", random::id()), file.len() as u64);
                 self.lake.write_file(&path, file).await?;
                 let rows = missing.iter().map(|dead| dead.messages.len() as u64).sum();
-                match append_once(&self.lake, &mut table, self.transactions(&missing), (&path, size, rows))
-                    .await
+                match append_once(
+                    &self.lake,
+                    &mut table,
+                    self.transactions(&missing, seeks),
+                    (&path, size, rows),
+                )
+                .await
                 {
                     Ok(version) => {
                         self.checkpoints.committed(version);
@@ -118,12 +130,15 @@ impl DeadLetters {
         }
     }
 
-    /// One for each message, named by its table and its position there.
-    fn transactions(&self, dead: &[Dead]) -> Vec<Txn> {
+    /// One for each message, named by its table, its position there and the subscription's seeks, if any.
+    fn transactions(&self, dead: &[Dead], seeks: u64) -> Vec<Txn> {
+        let seeks = if seeks == 0 { String::new() } else { format!("/{seeks}") };
         let table = self.origin.table_id().unwrap_or_default();
         let txn = |place: Position| {
-            let app_id =
-                format!("{}/{table}/{}.{}.{}", self.subscription, place.version, place.file, place.message);
+            let app_id = format!(
+                "{}/{table}/{}.{}.{}{seeks}",
+                self.subscription, place.version, place.file, place.message
+            );
             Txn { app_id, version: 1 }
         };
         dead.iter().flat_map(|dead| dead.messages.positions()).map(txn).collect()

@@ -13,7 +13,7 @@ use super::state::State;
 use crate::consume::consumer::{Consumer, ConsumerOptions, Start};
 use crate::consume::position::Position;
 use crate::error::CoreError;
-use crate::lease::Watch;
+use crate::lease::{Record, Watch};
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
 use crate::table::live_files::live_files;
@@ -119,12 +119,17 @@ async fn replace(
     let lease = SubscriptionOptions::default().lease;
     let mut members = refuse_members(lake, name, before).await?;
     let object = cursor_object(lake, name);
-    let taken = match object.take(&mut Watch::default(), &holder, lease, |_| Ok(state.clone())).await {
+    let next = |current: Option<&Record<State>>| {
+        let seeks = current.map_or(0, |record| record.state.seeks).wrapping_add(1);
+        Ok(State { seeks, ..state.clone() })
+    };
+    let taken = match object.take(&mut Watch::default(), &holder, lease, next).await {
         Err(CoreError::LeaseHeld { holder, .. }) => {
             return Err(CoreError::Held { name: name.clone(), holder });
         }
         taken => taken?,
     };
+    let state = taken.state().clone();
     let lease = taken.keep(lease, move || state.clone());
     members.extend(member_ids(lake, name, before).await?);
     // The next coordinator deletes their objects.

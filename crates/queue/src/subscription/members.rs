@@ -304,7 +304,7 @@ impl Coordinator {
         let mut assignment = before.clone();
         if assignment.slots.is_empty() {
             let opened = Consumer::open(lake, options.consumer.clone()).await?;
-            assignment = State::beginning_at(options.subscription_type, opened.first_position());
+            assignment.slots = State::beginning_at(options.subscription_type, opened.first_position()).slots;
         }
         if lake.table_id().is_none() && members.values().any(|member| member.state.table.is_some()) {
             // Their positions must not be saved without the table.

@@ -197,6 +197,8 @@ pub(super) struct Slots {
     pub refused: u64,
     /// Whether slots were taken since the table was opened for them.
     pub has_new: bool,
+    /// See [`State::seeks`]. It doesn't change while a consumer has slots.
+    pub seeks: u64,
     pub ended: Ended,
     /// Whether the consumer has closed, and others may take its slots.
     pub is_closed: bool,
@@ -238,6 +240,7 @@ impl Slots {
     /// Follows an assignment: revokes the slots that others own or are to get, and takes those that are newly this
     /// consumer's. Returns whether there are any of these.
     pub(super) fn follow(&mut self, assignment: &State, id: Uuid) -> bool {
+        self.seeks = assignment.seeks;
         if self.ended.version < assignment.ended.version {
             self.ended = assignment.ended.continued();
         }

@@ -26,6 +26,10 @@ pub(super) struct State {
     /// one again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_deleted: bool,
+    /// How often the subscription was moved or deleted, after which a message may become a dead letter again. Earlier
+    /// releases ignore it, and drop it when they write.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub seeks: u64,
     pub ended: Ended,
     /// Of a member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -35,6 +39,10 @@ pub(super) struct State {
     pub is_closed: bool,
     /// Of a member: the slots that it owns. Otherwise all; none until it is known where the subscription begins.
     pub slots: BTreeMap<Slot, SlotRecord>,
+}
+
+fn is_zero(count: &u64) -> bool {
+    *count == 0
 }
 
 /// How long a member has existed, and how much of that it was idle, in milliseconds.
@@ -92,9 +100,12 @@ impl State {
         name: &SubscriptionName,
         subscription_type: SubscriptionType,
     ) -> Result<Self, CoreError> {
-        let before = before.filter(|record| !record.state.is_deleted);
-        let state =
-            before.map_or(Self { subscription_type, ..Self::default() }, |record| record.state.clone());
+        let state = match before.map(|record| &record.state) {
+            Some(state) if !state.is_deleted => state.clone(),
+            deleted => {
+                Self { subscription_type, seeks: deleted.map_or(0, |state| state.seeks), ..Self::default() }
+            }
+        };
         if let Some(table) = &state.table {
             lake.found_table(table, false, state.mark_delete().version)?;
         }

@@ -64,6 +64,7 @@ impl Subscription {
         }
         let mut slots = Slots::new(&options);
         slots.take(&before.slots);
+        slots.seeks = before.seeks;
         // A standby ends together with the consumer that it took over from.
         slots.ended = if has_waited { before.ended.continued() } else { before.ended.for_new_consumer() };
         let (slots, progress) = (Arc::new(Mutex::new(slots)), Arc::new(Mutex::new(Progress::new())));
@@ -76,6 +77,7 @@ impl Subscription {
             let age_and_idle_ms = AgeAndIdle(since.elapsed().as_millis() as u64, (1e3 * idle_seconds) as u64);
             State {
                 subscription_type,
+                seeks: slots.seeks,
                 ended: slots.ended,
                 age_and_idle_ms: has_members.then_some(age_and_idle_ms),
                 is_closed: slots.is_closed,
