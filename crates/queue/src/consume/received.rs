@@ -179,16 +179,18 @@ impl<'a> BatchPart<'a> {
         })
     }
 
-    /// The messages, which must be consecutive in their file, as a batch that holds `permit` and nothing of that file.
+    /// The messages as a batch that holds `permit` and nothing of their file.
     pub(crate) fn copy(&self, permit: OwnedSemaphorePermit) -> Result<ReceivedBatch, String> {
         let position = self.batch.position_of(self.messages.start);
         let before = position.message - self.batch.position.message;
         let chunks = self.chunks().map(|(chunk, rows)| chunk.copy(rows)).collect::<Result<_, _>>()?;
+        let numbers: Option<Vec<u32>> = (self.batch.numbers.as_ref())
+            .map(|all| all[self.messages.clone()].iter().map(|number| number - before as u32).collect());
+        let last = numbers.as_ref().and_then(|numbers| numbers.last());
+        let rows = last.map_or(self.messages.len() as u64, |last| u64::from(*last) + 1);
         Ok(ReceivedBatch {
-            origin: self
-                .batch
-                .origin
-                .map(|origin| Origin { rows: self.messages.len() as u64, ..origin.skip(before) }),
+            origin: self.batch.origin.map(|origin| Origin { rows, ..origin.skip(before) }),
+            numbers,
             stamps: (self.batch.stamps.clone())
                 .map(|stamps| Stamps { producer: stamps.producer.skip(before), ..stamps }),
             committed_ms: self.batch.committed_ms,

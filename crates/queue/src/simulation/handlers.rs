@@ -121,6 +121,25 @@ fn batches_that_waited_for_a_refused_one_stay_batches() {
     });
 }
 
+#[test]
+fn bursts_of_a_held_key_do_not_keep_their_data_files() {
+    with_queue(0, async |queue, _| {
+        let burst = |file: usize| (file * 40..file * 40 + 40).map(|number| format!("ann.{number}"));
+        for file in 0..3 {
+            send(&queue, &Vec::from_iter(burst(file).chain([format!("bob.{file}")]))).await;
+        }
+        // One file at a time.
+        let mut handler = subscription(&queue, KeyShared).max_inflight_bytes(1).open().await.unwrap();
+        expect(&mut handler, "ann.0").await.nack_after(20 * SECOND);
+        for wanted in ["bob.0", "bob.1", "bob.2"].map(String::from).into_iter().chain((0..3).flat_map(burst))
+        {
+            expect(&mut handler, &wanted).await.ack();
+        }
+        handler.close().await.unwrap();
+        assert_eq!(queue.statistics("s").await.unwrap().backlog, 0);
+    });
+}
+
 /// For each key, the messages that weren't acknowledged, buried or refused for the last time.
 type Open = Arc<Mutex<BTreeMap<String, BTreeSet<u32>>>>;
 

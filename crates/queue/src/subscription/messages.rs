@@ -1,6 +1,5 @@
 //! Messages as a subscription delivers them.
 
-use std::num::NonZeroU32;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -39,15 +38,13 @@ pub(super) enum InSlots {
     One(Slot),
     /// By the number of the message in the batch.
     Each(Arc<[InSlot]>),
-    /// The batch is a copy of one of those messages. Its offsets end at the message with this number in the file.
-    Single(Slot, u64),
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct InSlot {
     slot: Slot,
-    /// The next message of the batch in the same slot.
-    next: Option<NonZeroU32>,
+    /// How many offsets it has: up to the next message of the slot in the batch that was read, or one.
+    offsets: u32,
 }
 
 impl Messages {
@@ -60,8 +57,9 @@ impl Messages {
     pub(super) fn of_slots(batch: ReceivedBatch, slots: &[Slot], generation: u64) -> Self {
         let mut next_of = [None; SLOTS as usize];
         let in_slot = |(number, slot): (usize, &Slot)| {
-            let next = std::mem::replace(&mut next_of[usize::from(*slot)], NonZeroU32::new(number as u32));
-            InSlot { slot: *slot, next }
+            let own = batch.position_of(number).message;
+            let next = next_of[usize::from(*slot)].replace(own);
+            InSlot { slot: *slot, offsets: next.map_or(1, |next| (next - own) as u32) }
         };
         let mut each: Vec<_> = slots.iter().enumerate().rev().map(in_slot).collect();
         each.reverse();
@@ -124,11 +122,11 @@ impl Messages {
         Self { redeliveries: self.redeliveries + 1, is_counted: false, ..self }
     }
 
-    /// The same run as a copy that holds `permit`, and not its data file.
+    /// The same as a copy that holds `permit`, and not their data file.
     pub(super) fn copy(&self, permit: OwnedSemaphorePermit) -> Result<Self, String> {
-        let slots = match self.slots {
-            InSlots::One(slot) => InSlots::One(slot),
-            _ => InSlots::Single(self.slot(), Position::of(self.offsets().end).message),
+        let slots = match &self.slots {
+            InSlots::One(slot) => InSlots::One(*slot),
+            InSlots::Each(slots) => InSlots::Each(slots[self.range.clone()].into()),
         };
         let batch = Arc::new(self.part().copy(permit)?);
         Ok(Self { batch, range: 0..self.len(), slots, is_copy: true, ..*self })
@@ -166,7 +164,7 @@ impl Messages {
     /// The slot of a run.
     pub(super) fn slot(&self) -> Slot {
         match &self.slots {
-            InSlots::One(slot) | InSlots::Single(slot, _) => *slot,
+            InSlots::One(slot) => *slot,
             InSlots::Each(slots) => slots.get(self.range.start).map_or(0, |in_slot| in_slot.slot),
         }
     }
@@ -181,15 +179,11 @@ impl Messages {
 
     /// Where the offsets of a message end.
     fn end_of(&self, message: usize) -> Offset {
-        let next = match &self.slots {
-            InSlots::One(_) => None,
-            InSlots::Single(_, end) => return Position { message: *end, ..self.batch.position }.offset(),
-            InSlots::Each(slots) => slots[message].next,
+        let offsets = match &self.slots {
+            InSlots::One(_) => 1,
+            InSlots::Each(slots) => slots[message].offsets,
         };
-        match next {
-            Some(next) => self.batch.position_of(next.get() as usize).offset(),
-            None => self.batch.position_of(message).skip(1).offset(),
-        }
+        self.batch.position_of(message).skip(offsets.into()).offset()
     }
 
     /// The messages of a run at these offsets.

@@ -28,16 +28,19 @@ impl Copies {
         Self(Arc::new(Semaphore::new(bytes.clamp(MIN_ROOM_BYTES, Semaphore::MAX_PERMITS))))
     }
 
-    /// A run that holds only its own memory. If there is no room it keeps its file, so that fetching stops.
-    pub(super) fn detach(&self, run: Messages) -> Messages {
-        if run.is_empty() || (run.is_copy && run.len() == run.batch.len()) {
-            return run;
+    /// The same messages, holding only their own memory. If there is no room they keep their file, so that fetching stops.
+    pub(super) fn detach(&self, messages: Messages) -> Messages {
+        if messages.is_empty() || (messages.is_copy && messages.len() == messages.batch.len()) {
+            return messages;
         }
-        let sizes = run.iter().zip(run.part().keys()).map(|(data, key)| data.len() + key.map_or(0, str::len));
-        let bytes = BYTES_A_COPY + run.len() * BYTES_A_MESSAGE + sizes.sum::<usize>();
+        let sizes = messages
+            .iter()
+            .zip(messages.part().keys())
+            .map(|(data, key)| data.len() + key.map_or(0, str::len));
+        let bytes = BYTES_A_COPY + messages.len() * BYTES_A_MESSAGE + sizes.sum::<usize>();
         let permit =
             u32::try_from(bytes).ok().and_then(|bytes| self.0.clone().try_acquire_many_owned(bytes).ok());
-        permit.and_then(|permit| run.copy(permit).ok()).unwrap_or(run)
+        permit.and_then(|permit| messages.copy(permit).ok()).unwrap_or(messages)
     }
 }
 

@@ -11,9 +11,6 @@ use crate::subscription::cursor::Offset;
 use crate::subscription::key_order::Turn;
 use crate::subscription::messages::Messages;
 
-/// From this many on, messages of several slots are parked together, with their data file. Copies would each come alone.
-const MIN_PARKED_TOGETHER: usize = 32;
-
 impl Slots {
     /// A handler refused these messages: they are delivered again at this time, or by the next owner of a revoked slot.
     pub(in crate::subscription) fn nack(&mut self, messages: &Messages, redeliver_at: Instant) {
@@ -58,11 +55,8 @@ impl Slots {
             if std::mem::take(&mut first.is_counted) {
                 self.take_back(&first);
             }
-            if turn == Turn::AfterRefused && (first.is_run() || first.len() < MIN_PARKED_TOGETHER) {
-                first.runs().for_each(|run| self.key_order.park(self.copies.detach(run), turn));
-            } else {
-                self.key_order.park(first, turn);
-            }
+            let parked = if turn == Turn::AfterRefused { self.copies.detach(first) } else { first };
+            self.key_order.park(parked, turn);
         }
     }
 

@@ -1,3 +1,5 @@
+use std::sync::Arc;
+
 use arrow_array::BinaryArray;
 
 use super::*;
@@ -213,4 +215,14 @@ async fn what_was_not_handled_in_time_comes_again() {
     tokio::time::advance(Duration::from_millis(10)).await;
     assert_eq!(slots.take_redeliveries(10).map(|again| said(&again)), Some(vec![5]));
     assert!(slots.take_redeliveries(10).is_none());
+}
+
+#[test]
+fn a_copy_of_a_member_s_messages_has_their_positions_and_offsets() {
+    let file = Arc::into_inner(messages(1, &[9, 3, 9, 5, 3, 9, 3, 5]).batch).unwrap();
+    let own = Messages::of_slots(file.select(vec![1, 3, 4, 6, 7]).unwrap(), &[3, 5, 3, 3, 5], 1);
+    let copy = Copies::default().detach(own.slice(1..4));
+    assert!(copy.is_copy && said(&copy) == [5, 3, 3]);
+    let numbers = |run: Messages| [run.offsets().start, run.offsets().end].map(|at| Position::of(at).message);
+    assert_eq!(Vec::from_iter(copy.runs().map(numbers)), [[3, 7], [4, 6], [6, 7]]);
 }
