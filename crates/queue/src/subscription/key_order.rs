@@ -20,8 +20,9 @@ pub(super) struct KeyOrder {
     refused: BTreeMap<Offset, (Slot, u64)>,
     keys: HashMap<u64, HeldKey>,
     parked: BTreeMap<Id, Messages>,
-    /// Parked messages whose turn may have come. No later message passes them.
-    released: BTreeMap<Id, Messages>,
+    /// Parked messages whose turn may have come. No later message passes them. A key releases one entry at a time, which names
+    /// it: when that is taken, the key releases the next. Otherwise each refusal would park all of them again.
+    released: BTreeMap<Id, (Messages, Option<u64>)>,
     /// How many messages are parked or released.
     waiting: u64,
     serial: u64,
@@ -79,13 +80,23 @@ impl KeyOrder {
 
     fn release(&mut self, offset: Offset) {
         let Some((_, key)) = self.refused.remove(&offset) else { return };
+        self.keys.entry(key).and_modify(|held| _ = held.refused.remove(&offset));
+        self.release_next(key);
+    }
+
+    /// Releases the first parked entry of a key, unless it is behind a refused message.
+    fn release_next(&mut self, key: u64) {
         let Some(held) = self.keys.get_mut(&key) else { return };
-        held.refused.remove(&offset);
-        let behind_next = held.refused.first().map(|next| held.parked.split_off(&(next + 1, 0)));
-        let ids = std::mem::replace(&mut held.parked, behind_next.unwrap_or_default()).into_iter();
-        // An id is gone if another of its keys was released before.
-        self.released.extend(ids.filter_map(|id| self.parked.remove_entry(&id)));
-        if held.refused.is_empty() {
+        let until = held.refused.first().copied().unwrap_or(Offset::MAX);
+        while let Some(id) = held.parked.first().copied().filter(|(first, _)| *first <= until) {
+            held.parked.remove(&id);
+            // An id is gone if another of its keys was released before.
+            if let Some(messages) = self.parked.remove(&id) {
+                self.released.insert(id, (messages, Some(key)));
+                break;
+            }
+        }
+        if held.refused.is_empty() && held.parked.is_empty() {
             self.keys.remove(&key);
         }
     }
@@ -122,16 +133,51 @@ impl KeyOrder {
             }
             self.parked.insert(id, messages);
         } else {
-            self.released.insert(id, messages);
+            self.released.insert(id, (messages, None));
         }
     }
 
     /// The first released messages, at most `max`. Another refused message may still hold them.
     pub(super) fn take_released(&mut self, max: usize) -> Option<Messages> {
-        let (_, messages) = self.released.pop_first()?;
+        let (_, (messages, key)) = self.released.pop_first()?;
+        if let Some(key) = key {
+            self.release_next(key);
+        }
         self.waiting -= messages.len() as u64;
         let (first, rest) = messages.split_at(max.max(1));
         self.park(rest, Turn::AfterReleased);
         Some(first)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow_array::{BinaryArray, StringArray};
+
+    use super::*;
+    use crate::consume::received::ReceivedBatch;
+    use crate::data::parquet_file::Chunk;
+
+    #[test]
+    fn a_refusal_does_not_park_all_of_its_key_again() {
+        let (data, key) = (BinaryArray::from_vec(vec![b""; 100]), StringArray::from(vec!["ann"; 100]));
+        let chunk = Chunk { data, key: Some(key), seq: None, due_us: None, dead_letter: None };
+        let all = Messages::of_slot(ReceivedBatch::of_chunks(Position::of_version(1), vec![chunk]), 0, 1);
+        let (mut order, mut parked_again) = (KeyOrder::default(), 0);
+        order.hold(&all.slice(0..1));
+        all.singles().skip(1).for_each(|later| order.park(later, Turn::AfterRefused));
+        for number in 1..100 {
+            order.acknowledged(&all.slice(number - 1..number));
+            let next = order.take_released(1).unwrap();
+            assert_eq!((next.range.start, order.turn_of(&next, 1).0), (number, Turn::Now));
+            order.hold(&next);
+            while let Some(later) = order.take_released(1) {
+                order.park(later, Turn::AfterRefused);
+                parked_again += 1;
+            }
+        }
+        assert!(parked_again < 100, "{parked_again}");
+        order.acknowledged(&all);
+        assert!(order.is_idle() && order.keys.is_empty() && order.waiting() == 0);
     }
 }
