@@ -55,6 +55,28 @@ fn a_subscription_counts_without_a_request() {
 }
 
 #[test]
+fn a_backoff_is_not_a_lack_of_messages() {
+    for messages in [&["ann.1", "ann.2"][..], &["keyless"]] {
+        with_queue(0, async |queue, _| {
+            send(&queue, messages).await;
+            let mut handler = queue.subscription("s").open().await.unwrap();
+            expect(&mut handler, messages[0]).await.nack_after(20 * SECOND);
+            let control = handler.control();
+            let (again, held) =
+                tokio::join!(handler.receive(), sleep(10 * SECOND).map(|()| control.metrics()));
+            assert_eq!((held.waiting_for, held.lag.as_secs()), (Some(WaitReason::Keys), 10));
+            assert_eq!((seconds(&held, WaitReason::Keys), seconds(&held, WaitReason::Data)), (10.0, 0.0));
+            again.unwrap().ack();
+            while let Some(message) = handler.receive_timeout(5 * SECOND).await.unwrap() {
+                message.ack();
+            }
+            let idle = handler.metrics();
+            assert_eq!((seconds(&idle, WaitReason::Data), idle.lag), (5.0, Duration::ZERO));
+        });
+    }
+}
+
+#[test]
 fn the_oldest_message_keeps_its_age_while_many_files_pass() {
     with_queue(0, async |queue, _| {
         let producer = queue.producer().commit_interval(Duration::ZERO).open().await.unwrap();

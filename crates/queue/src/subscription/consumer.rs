@@ -206,16 +206,17 @@ impl Subscription {
     async fn wait(&mut self) -> Result<(), CoreError> {
         let (shared, since) = (self.shared.clone(), Instant::now());
         let next_redelivery = shared.slots.lock().next_redelivery();
+        let idle = if shared.slots.lock().has_held_messages() { WaitReason::Keys } else { WaitReason::Data };
         let until = next_redelivery.into_iter().chain([since + LONGEST_WAIT]).min().unwrap_or(since);
         let (is_full, is_held_up) = (self.is_full, self.is_full || self.table.is_full());
         self.note_blocker(self.blocker().filter(|_| shared.has_waiting_handler()));
         let reason = match is_held_up {
             true => WaitReason::Acknowledgements,
             false if self.table.is_fetching() => WaitReason::Reads,
-            false => WaitReason::Data,
+            false => idle,
         };
         shared.progress.lock().begin_wait(reason, since);
-        let mut wait = Wait { subscription: self, since, is_held_up, fetch_took: None };
+        let mut wait = Wait { subscription: self, since, is_held_up, idle, fetch_took: None };
         tokio::select! {
             biased;
             read = wait.subscription.table.next(), if !is_full => {
@@ -534,6 +535,8 @@ struct Wait<'a> {
     subscription: &'a mut Subscription,
     since: Instant,
     is_held_up: bool,
+    /// The reason for the time in which nothing is fetched.
+    idle: WaitReason,
     /// Of what was read, if that ended the wait.
     fetch_took: Option<Duration>,
 }
@@ -542,7 +545,11 @@ impl Drop for Wait<'_> {
     fn drop(&mut self) {
         let Subscription { shared, table, .. } = &*self.subscription;
         let (took, mut progress) = (self.since.elapsed(), shared.progress.lock());
-        if self.fetch_took.is_none() && !self.is_held_up && !table.is_fetching() {
+        if self.fetch_took.is_none()
+            && !self.is_held_up
+            && self.idle == WaitReason::Data
+            && !table.is_fetching()
+        {
             progress.has_caught_up();
         }
         let activity = progress.end_wait();
@@ -555,7 +562,7 @@ impl Drop for Wait<'_> {
             let so_far = if table.is_fetching() { took } else { Duration::ZERO };
             let reads = self.fetch_took.unwrap_or(so_far).min(took);
             activity.waited(WaitReason::Reads, reads);
-            activity.waited(WaitReason::Data, took - reads);
+            activity.waited(self.idle, took - reads);
         }
     }
 }

@@ -52,7 +52,8 @@ pub enum WaitReason {
     Reads,
     /// No handler had permits: processing takes longer than producing.
     Permits,
-    /// The handler for the next key had no permits, and others had: few keys have most of the messages.
+    /// The handler for the next key had no permits, and others had: few keys have most of the messages. Or messages
+    /// backed off, and later ones of their keys waited.
     Keys,
     /// Too much was unacknowledged: more gaps than `max_ack_holes`, or all that may be fetched.
     Acknowledgements,

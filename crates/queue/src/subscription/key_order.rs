@@ -16,8 +16,8 @@ type Id = (Offset, u64);
 /// The keys that are held, and the messages that wait for them.
 #[derive(Debug, Default)]
 pub(super) struct KeyOrder {
-    /// The messages that hold a key, each with its slot and the key's hash.
-    refused: BTreeMap<Offset, (Slot, u64)>,
+    /// The messages that back off, each with its slot and the hash of the key that it holds, if it has one.
+    refused: BTreeMap<Offset, (Slot, Option<u64>)>,
     keys: HashMap<u64, HeldKey>,
     parked: BTreeMap<Id, Messages>,
     /// Parked messages whose turn may have come. No later message passes them. A key releases one entry at a time, which names
@@ -60,9 +60,11 @@ impl KeyOrder {
 
     /// Holds the keys of a run until its messages are acknowledged.
     pub(super) fn hold(&mut self, run: &Messages) {
-        for (offset, key) in keyed(run).filter_map(|(offset, key)| Some((offset, key?))) {
+        for (offset, key) in keyed(run) {
             self.refused.insert(offset, (run.slot(), key));
-            self.keys.entry(key).or_default().refused.insert(offset);
+            if let Some(key) = key {
+                self.keys.entry(key).or_default().refused.insert(offset);
+            }
         }
     }
 
@@ -79,7 +81,7 @@ impl KeyOrder {
     }
 
     fn release(&mut self, offset: Offset) {
-        let Some((_, key)) = self.refused.remove(&offset) else { return };
+        let Some((_, Some(key))) = self.refused.remove(&offset) else { return };
         self.keys.entry(key).and_modify(|held| _ = held.refused.remove(&offset));
         self.release_next(key);
     }

@@ -36,7 +36,7 @@ impl Progress {
 
     pub(super) fn begin_wait(&mut self, reason: WaitReason, since: Instant) {
         self.waiting = Some((reason, since));
-        if matches!(reason, WaitReason::Reads | WaitReason::Acknowledgements) {
+        if matches!(reason, WaitReason::Reads | WaitReason::Keys | WaitReason::Acknowledgements) {
             self.behind_since.get_or_insert_with(now);
         }
     }

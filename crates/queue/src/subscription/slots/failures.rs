@@ -39,6 +39,11 @@ impl Slots {
         }
     }
 
+    /// Whether messages back off, or wait for one that does.
+    pub(in crate::subscription) fn has_held_messages(&self) -> bool {
+        !self.key_order.is_idle()
+    }
+
     /// Parks messages from the front of `queue` until it begins with some whose turn it is, `max` at most.
     pub(in crate::subscription) fn park_held(&mut self, queue: &mut VecDeque<Messages>, max: usize) {
         while !self.key_order.is_idle()
