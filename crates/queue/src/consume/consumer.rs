@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 
@@ -107,6 +107,7 @@ pub(crate) struct Consumer {
     cold_open: Option<Duration>,
     /// Whether the next data file waits for room within the in-flight limits.
     is_full: Arc<AtomicBool>,
+    is_at_end: watch::Receiver<bool>,
     /// The next item to deliver, while it is being fetched.
     head: Option<Next>,
     /// Since when `head` has been waited for, and how long the previous wait for a fetch took.
@@ -234,6 +235,7 @@ impl Consumer {
             follower.tail.protocol = opened.protocol.clone();
             follower.use_schema(&opened.metadata);
         }
+        let is_at_end = follower.tail.is_at_end.subscribe();
         let follower = JoinSet::from_iter([follower.run(snapshot)]);
         Ok(Self {
             first,
@@ -241,6 +243,7 @@ impl Consumer {
             missing_history,
             cold_open,
             is_full,
+            is_at_end,
             head: None,
             fetching: (None, Duration::ZERO),
             coming,
@@ -277,6 +280,21 @@ impl Consumer {
     /// Whether nothing is fetched until delivered messages are dropped: they take all of the in-flight limits.
     pub(crate) fn is_full(&self) -> bool {
         self.is_full.load(Relaxed) && !self.is_fetching()
+    }
+
+    /// Whether the log had nothing more at the last look, and all of it was delivered.
+    pub(crate) fn has_caught_up(&self) -> bool {
+        *self.is_at_end.borrow() && self.head.is_none() && self.coming.is_empty()
+    }
+
+    /// Like [`Consumer::find_next`], but also returns, with `true`, once it has caught up.
+    pub(crate) async fn catch_up(&mut self) -> bool {
+        let mut is_at_end = self.is_at_end.clone();
+        tokio::select! {
+            biased;
+            () = self.find_next() => false,
+            true = async { is_at_end.wait_for(|is_at_end| *is_at_end).await.is_ok() } => true,
+        }
     }
 
     /// How long the last delivered batch was waited for while it was being fetched.

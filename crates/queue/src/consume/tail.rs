@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use super::consumer::ConsumerOptions;
@@ -54,6 +54,8 @@ pub(crate) struct Tail {
     asked: Arc<Notify>,
     /// Whether `asked` was notified and `next` hasn't answered yet.
     is_asked: bool,
+    /// Whether the store has said that the next version isn't there.
+    pub is_at_end: watch::Sender<bool>,
     ignore_removes: bool,
 }
 
@@ -118,6 +120,7 @@ impl Tail {
             probed: 0,
             asked,
             is_asked: false,
+            is_at_end: watch::Sender::new(false),
             ignore_removes,
         }
     }
@@ -166,6 +169,7 @@ impl Tail {
                 return Ok(Some((version, entry)));
             }
             self.schedule.miss(version, asked);
+            self.is_at_end.send_replace(true);
             self.found_at_once = 0;
             if self.is_asked || Instant::now() >= self.check_at {
                 match self.probe_log().await? {
@@ -212,6 +216,7 @@ impl Tail {
     }
 
     async fn found(&mut self, version: u64, bytes: Bytes) -> Result<(u64, Entry), CoreError> {
+        self.is_at_end.send_replace(false);
         (self.check_at, self.probed) = (Instant::now() + self.idle_after, 0);
         let entry = Entry::parse(&bytes).map_err(|detail| CoreError::BadEntry { version, detail })?;
         self.check_table(version, &entry).await?;

@@ -177,10 +177,10 @@ impl QueueConsumer {
             // Batches that the program keeps may take all the room.
             let reason =
                 if self.consumer.is_full() { WaitReason::Acknowledgements } else { WaitReason::Data };
-            if reason == WaitReason::Data {
+            let _wait = TimedWait::new(progress, reason);
+            if self.consumer.catch_up().await {
                 progress.lock().has_caught_up();
             }
-            let _wait = TimedWait::new(progress, reason);
             self.consumer.find_next().await;
         }
         let _wait = self.consumer.is_fetching().then(|| TimedWait::new(progress, WaitReason::Reads));

@@ -117,6 +117,29 @@ fn a_consumer_says_that_it_waits_for_its_table() {
 }
 
 #[test]
+fn a_consumer_lags_until_it_has_seen_the_end_of_the_log() {
+    with_queue(0, async |queue, bucket| {
+        let mut consumer = queue.consumer().poll_interval(5 * SECOND).open().await.unwrap();
+        let mut handler = queue.subscription("s").poll_interval(5 * SECOND).open().await.unwrap();
+        sleep(SECOND).await;
+        send(&queue, &["a"]).await;
+        send(&queue, &["b"]).await;
+        bucket.lock().outage = Some((503, "ServiceUnavailable", Of::ReadsOfKey("00002.json")));
+        for (wanted, is_behind) in [("a", true), ("b", false)] {
+            assert_eq!(consumer.receive().await.unwrap().data(), wanted.as_bytes());
+            expect(&mut handler, wanted).await.ack();
+            let (plain, subscribed) =
+                tokio::join!(consumer.receive_timeout(10 * SECOND), handler.receive_timeout(10 * SECOND));
+            assert!(plain.unwrap().is_none() && subscribed.unwrap().is_none());
+            for lag in [consumer.metrics().lag, handler.metrics().lag] {
+                assert!(if is_behind { lag >= 10 * SECOND } else { lag.is_zero() }, "{lag:?} after {wanted}");
+            }
+            bucket.lock().outage = None;
+        }
+    });
+}
+
+#[test]
 fn totals_on_a_page_outlive_their_producers() {
     with_queue(0, async |orders, bucket| {
         send(&orders, &["a", "b"]).await;

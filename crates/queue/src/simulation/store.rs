@@ -71,6 +71,8 @@ pub(super) enum Of {
     /// Of objects, so that listings go on.
     Reads,
     ReadsOfDataFiles,
+    /// Of the keys that end in this text.
+    ReadsOfKey(&'static str),
 }
 
 impl Of {
@@ -78,6 +80,7 @@ impl Of {
         let (key, is_read) = (key_of(request), matches!(request.method, Method::GET | Method::HEAD));
         match self {
             Self::All => true,
+            Self::ReadsOfKey(end) => is_read && key.ends_with(end),
             Self::Writes => request.method == Method::PUT,
             Self::Reads => is_read && !key.is_empty(),
             Self::ReadsOfDataFiles => is_read && key.ends_with(".parquet") && !key.contains("/_delta_log/"),

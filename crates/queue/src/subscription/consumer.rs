@@ -548,7 +548,7 @@ impl Drop for Wait<'_> {
         if self.fetch_took.is_none()
             && !self.is_held_up
             && self.idle == WaitReason::Data
-            && !table.is_fetching()
+            && table.has_caught_up()
         {
             progress.has_caught_up();
         }

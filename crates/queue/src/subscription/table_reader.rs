@@ -112,6 +112,11 @@ impl TableReader {
         self.consumer.as_ref().is_some_and(Consumer::is_fetching)
     }
 
+    /// Whether there is nothing more to read, as for a member that never had slots.
+    pub(super) fn has_caught_up(&self) -> bool {
+        self.consumer.as_ref().map_or(self.opening.is_empty(), Consumer::has_caught_up)
+    }
+
     /// Whether it fetches nothing because too many messages are unacknowledged.
     pub(super) fn is_full(&self) -> bool {
         self.consumer.as_ref().is_some_and(Consumer::is_full)
