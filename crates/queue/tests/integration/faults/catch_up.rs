@@ -56,11 +56,11 @@ fn stop_the_clock() -> impl Sized {
     stopped
 }
 
+#[expect(clippy::disallowed_methods, reason = "Tokio's clock may be stopped")]
 async fn until(holds: impl Fn() -> bool) {
     let deadline = Instant::now() + DEADLINE;
     while !holds() {
         assert!(Instant::now() < deadline, "it didn't happen");
-        // Tokio's clock may be stopped.
         spawn_blocking(|| std::thread::sleep(Duration::from_millis(10))).await.unwrap();
     }
 }
