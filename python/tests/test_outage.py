@@ -1,5 +1,6 @@
-"""A producer that continues after an outage, and the versions of messages."""
+"""A store that doesn't answer, a producer that continues after that, and the versions of messages."""
 
+import socket
 from collections.abc import Iterator
 
 import pyarrow as pa
@@ -39,3 +40,11 @@ def test_a_producer_continues_after_an_outage_and_reports_what_has_failed() -> N
             producer.close()
         with store.queue().consumer() as consumer:
             assert [receive(consumer).data for _ in range(2)] == [b"probe", b"after"]
+
+
+def test_opening_waits_for_a_silent_store_no_longer_than_the_stall_timeout() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        endpoint = f"http://127.0.0.1:{silent.getsockname()[1]}"
+        options = {"endpoint_url": endpoint, "access_key_id": "key", "secret_access_key": "secret"}
+        with pytest.raises(s3mq.UnavailableError, match=r"after 0\.3 s \(the stall timeout\)"):
+            s3mq.Queue("s3://my-bucket/orders", options, stall_timeout=0.3)

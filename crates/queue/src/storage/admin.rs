@@ -9,6 +9,7 @@ use object_store::list::{PaginatedListOptions, PaginatedListStore};
 
 use super::config::Settings;
 use super::error::StoreError;
+use super::freezes::sleep_unfrozen;
 use super::lake_path::Prefix;
 use super::retry::RetryingStore;
 
@@ -32,15 +33,15 @@ impl Admin {
             if self.config.is_directory_bucket() {
                 return self.probe_in_session(prefix).await;
             }
-            self.client
-                .list_objects_v2()
-                .bucket(&self.config.bucket)
-                .prefix(prefix.directory())
-                .max_keys(1)
-                .send()
-                .await
-                .map(drop)
-                .map_err(|error| StoreError::from_sdk(&self.config, "LIST", &error))
+            let list = self.client.list_objects_v2().bucket(&self.config.bucket).prefix(prefix.directory());
+            // The SDK knows only the request and retry timeouts.
+            tokio::select! {
+                biased;
+                listed = list.max_keys(1).send() => {
+                    listed.map(drop).map_err(|error| StoreError::from_sdk(&self.config, "LIST", &error))
+                }
+                () = sleep_unfrozen(self.config.stall_timeout) => Err(StoreError::silent(&self.config)),
+            }
         })
     }
 

@@ -130,6 +130,13 @@ impl StoreError {
         })
     }
 
+    /// A probe got no answer within the stall timeout.
+    pub(super) fn silent(config: &Settings) -> Self {
+        let (seconds, place) = (config.stall_timeout.as_secs_f64(), config.describe());
+        let detail = format!("timed out after {seconds} s (the stall timeout)");
+        Self::new(Cause::Unreachable, format!("the store does not answer: {detail}; {CHECK} ({place})"))
+    }
+
     fn out_of_files() -> Self {
         Self::other(
             "this process can't open another file or connection; raise the limit (ulimit -n)".to_owned(),

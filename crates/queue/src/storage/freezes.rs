@@ -9,6 +9,15 @@ const LOOK_INTERVAL_NS: u64 = LOOK_INTERVAL.as_nanos() as u64;
 /// A shorter gap may be the scheduler's.
 const MIN_FREEZE_NS: u64 = 3 * LOOK_INTERVAL_NS;
 
+/// Sleeps for `time`, in which a freeze counts as one interval.
+pub(super) async fn sleep_unfrozen(mut time: Duration) {
+    while !time.is_zero() {
+        let step = time.min(LOOK_INTERVAL);
+        tokio::time::sleep(step).await;
+        time -= step;
+    }
+}
+
 /// The freezes that were found. Times are those of the monotonic clock.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Freezes {
