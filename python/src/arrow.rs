@@ -69,8 +69,14 @@ fn has_bytes(kind: &DataType) -> bool {
     }
 }
 
+/// Whether it is an index of pandas without a name, which a frame exports once it was filtered or sorted.
+fn is_unnamed_index(name: &str) -> bool {
+    let level = name.strip_prefix("__index_level_").and_then(|rest| rest.strip_suffix("__"));
+    level.is_some_and(|level| level.parse::<usize>().is_ok())
+}
+
 fn check_names(fields: &Fields) -> Result<(), String> {
-    for (index, field) in fields.iter().enumerate() {
+    for (index, field) in fields.iter().enumerate().filter(|(_, field)| !is_unnamed_index(field.name())) {
         let name = field.name();
         if name != DATA && name != KEY || fields.find(name).is_some_and(|(first, _)| first != index) {
             return Err(format!("the column `{name}` would be lost; select `{DATA}` and, for keys, `{KEY}`"));

@@ -8,7 +8,7 @@ import pandas as pd
 import polars as pl
 import pyarrow as pa
 import pytest
-from conftest import NEVER, PATIENCE, send
+from conftest import NEVER, PATIENCE, receive, send
 
 import s3mq
 import s3mq.aio
@@ -157,3 +157,16 @@ def test_a_batch_is_refused_forwarded_and_acknowledged_as_a_whole(store: Store, 
         assert (await queue.statistics("billing")).backlog == 3
 
     asyncio.run(main())
+
+
+def test_an_index_of_pandas_is_ignored_unless_it_has_a_name(queue: s3mq.Queue) -> None:
+    frame = pd.DataFrame({"data": list("1234"), "key": list("abcd")})
+    filtered = frame[frame.key != "c"]
+    with queue.producer(commit_interval=NEVER) as producer:
+        producer.send_batch(filtered)
+        producer.send_batch(filtered.set_index([[7, 8, 9], ["x", "y", "z"]]))
+        with pytest.raises(s3mq.InvalidError, match="`order` would be lost"):
+            producer.send_batch(filtered.rename_axis("order"))
+    with queue.consumer() as consumer:
+        messages = [receive(consumer) for _ in range(producer.committed)]
+    assert [(message.key, message.data) for message in messages] == [("a", b"1"), ("b", b"2"), ("d", b"4")] * 2
