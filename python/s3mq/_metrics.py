@@ -42,7 +42,7 @@ class ConsumerMetrics:
     awaiting_redelivery: those of them that wait to come again, or for a refused message of their key.
     oldest_unacknowledged_seconds: the time since the first of them was committed, by its writer's clock.
     lag_seconds: the time since the last delivered data file was committed; 0 once no more messages were found.
-    permits: how many messages the program is waiting for; 0 while it is busy.
+    permits: how many messages the program is waiting for; 0 while it is busy, and math.inf for any number.
     waiting_for: why the program gets nothing just now; None if it isn't waiting.
     waited_seconds: how long nothing was delivered, by reason. "permits" is the time in which the program didn't wait.
     has_table: False while it waits for the table to be created.
@@ -57,7 +57,7 @@ class ConsumerMetrics:
     awaiting_redelivery: int
     oldest_unacknowledged_seconds: float | None
     lag_seconds: float
-    permits: int
+    permits: float
     waiting_for: WaitReason | None
     waited_seconds: dict[WaitReason, float]
     has_table: bool

@@ -42,7 +42,10 @@ pub(crate) fn consumer<'py>(py: Python<'py>, metrics: &ConsumerMetrics) -> PyRes
         metrics.oldest_unacknowledged.map(|age| age.as_secs_f64()),
     )?;
     fields.set_item("lag_seconds", metrics.lag.as_secs_f64())?;
-    fields.set_item("permits", metrics.permits)?;
+    match metrics.permits {
+        usize::MAX => fields.set_item("permits", f64::INFINITY)?,
+        permits => fields.set_item("permits", permits)?,
+    }
     fields.set_item("waiting_for", metrics.waiting_for.map(<&str>::from))?;
     fields.set_item("waited_seconds", waited)?;
     fields.set_item("has_table", metrics.has_table)?;

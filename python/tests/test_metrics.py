@@ -1,6 +1,8 @@
 """What producers and consumers say about themselves."""
 
 import asyncio
+import math
+import sys
 import time
 from typing import Any
 
@@ -44,6 +46,23 @@ def test_a_task_that_waits_for_its_table_says_so(store: Store, caplog: pytest.Lo
                 await asyncio.sleep(0.01)
             assert (figures.has_table, figures.permits, figures.delivered) == (False, 1, 0)
             assert 's3mq_consumer_has_table{table="s3://my-bucket/misspelled"} 0' in s3mq.prometheus_text(queue)
+            waiting.cancel()
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize("unlimited", [sys.maxsize, 2**64 - 3, 2**64 - 1])
+def test_a_wait_for_any_number_of_messages_has_infinite_permits(store: Store, unlimited: int) -> None:
+    async def main() -> None:
+        queue = await s3mq.aio.Queue.open("s3://my-bucket/orders", store.storage_options)
+        async with queue.consumer() as consumer:
+            waiting = asyncio.create_task(consumer.poll_batch(max_messages=unlimited))
+            deadline = time.monotonic() + PATIENCE
+            while not (permits := consumer.metrics().permits):
+                assert time.monotonic() < deadline
+                await asyncio.sleep(0.01)
+            assert permits == math.inf
+            assert 's3mq_consumer_permits{table="s3://my-bucket/orders"} +Inf\n' in s3mq.prometheus_text(queue)
             waiting.cancel()
 
     asyncio.run(main())

@@ -44,7 +44,7 @@ pub struct ConsumerMetrics {
     pub oldest_unacknowledged: Option<Duration>,
     /// The time since the last delivered data file was committed; zero once no more messages were found.
     pub lag: Duration,
-    /// How many messages the program is waiting for; 0 while it is busy.
+    /// How many messages the program is waiting for; 0 while it is busy, and `usize::MAX` for any number.
     pub permits: usize,
     /// Why the program gets nothing just now; `None` if it isn't waiting.
     pub waiting_for: Option<WaitReason>,
@@ -92,7 +92,8 @@ impl ConsumerMetrics {
             awaiting_redelivery: activity.awaiting_redelivery,
             oldest_unacknowledged: deliveries.oldest_unacknowledged,
             lag: progress.lag(),
-            permits: deliveries.permits,
+            // No batch can be as long, so this is a way to say "all".
+            permits: if deliveries.permits >= isize::MAX as usize { usize::MAX } else { deliveries.permits },
             waiting_for: progress.waiting_for(),
             waited: progress.waited(),
             has_table: lake.table_id().is_some(),

@@ -240,7 +240,8 @@ impl Page {
         self.add(MESSAGES, &with(labels, "role", "consumer"), consumer.delivered as f64);
         self.add(LAG, labels, consumer.lag.as_secs_f64());
         self.add(HAS_TABLE, labels, consumer.has_table.into());
-        self.add(permits, labels, consumer.permits as f64);
+        let wanted = if consumer.permits == usize::MAX { f64::INFINITY } else { consumer.permits as f64 };
+        self.add(permits, labels, wanted);
         for (reason, time) in &consumer.waited {
             self.add(waited, &with(labels, "reason", reason.into()), time.as_secs_f64());
         }
@@ -252,7 +253,10 @@ impl fmt::Display for Page {
         for (Metric(name, _, help), series) in &self.0 {
             let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
             writeln!(f, "# HELP {name} {help}\n# TYPE {name} {kind}")?;
-            series.iter().try_for_each(|(labels, value)| writeln!(f, "{name}{{{labels}}} {value}"))?;
+            series.iter().try_for_each(|(labels, value)| match value.is_infinite() {
+                true => writeln!(f, "{name}{{{labels}}} +Inf"),
+                false => writeln!(f, "{name}{{{labels}}} {value}"),
+            })?;
         }
         Ok(())
     }
