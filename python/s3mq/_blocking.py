@@ -79,7 +79,7 @@ class Queue(BaseQueue):
         return wait(self._queue.statistics(subscription))
 
     def seek(self, subscription: str, to: Start | Position) -> Position:
-        """Moves a subscription that has no consumer to a `start`, or to a `Message.position`.
+        """Moves a subscription that has no consumer to a `start`, or to a `Message.position`, also as "17/0/3".
 
         All before the result counts as acknowledged.
         """

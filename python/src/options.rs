@@ -19,8 +19,12 @@ pub(crate) struct Argument<'a, 'py> {
 
 impl Argument<'_, '_> {
     pub(crate) fn wrong_type(&self, wanted: &str) -> PyErr {
+        PyTypeError::new_err(self.describe_wrong_type(wanted))
+    }
+
+    fn describe_wrong_type(&self, wanted: &str) -> String {
         let given = self.value.get_type().name().map(|name| name.to_string()).unwrap_or_default();
-        PyTypeError::new_err(format!("{} must be {wanted}, not {given}", self.name))
+        format!("{} must be {wanted}, not {given}", self.name)
     }
 
     fn invalid(&self, problem: impl std::fmt::Display) -> PyErr {
@@ -63,16 +67,24 @@ impl Argument<'_, '_> {
         T::deserialize(name.into_deserializer()).map_err(|error: serde::de::value::Error| self.invalid(error))
     }
 
-    pub(crate) fn start(&self) -> PyResult<StartAt> {
+    fn start(&self) -> PyResult<StartAt> {
+        self.start_or("")
+    }
+
+    /// `hint` ends the errors that list what is allowed.
+    pub(crate) fn start_or(&self, hint: &str) -> PyResult<StartAt> {
         let value = self.value;
         if let Ok(text) = value.cast::<PyString>() {
-            text.to_str()?.parse().map_err(|error| InvalidError::new_err(format!("{}: {error}", self.name)))
+            text.to_str()?
+                .parse()
+                .map_err(|error| InvalidError::new_err(format!("{}: {error}{hint}", self.name)))
         } else if value.is_instance_of::<PyInt>() {
             self.integer().map(StartAt::Version)
         } else if value.is_instance_of::<PyDelta>() {
             self.duration().map(StartAt::Age)
         } else if !value.is_instance_of::<PyDateTime>() {
-            Err(self.wrong_type("a str, a version (int), a datetime or a timedelta"))
+            let wrong = self.describe_wrong_type("a str, a version (int), a datetime or a timedelta");
+            Err(PyTypeError::new_err(wrong + hint))
         } else if value.call_method0("utcoffset")?.is_none() {
             Err(self.invalid("give it a time zone, with astimezone() for the local one"))
         } else {
@@ -82,8 +94,11 @@ impl Argument<'_, '_> {
         }
     }
 
-    /// `None` unless it is a tuple.
+    /// `None` unless it is a tuple, or text with a slash.
     pub(crate) fn position(&self) -> PyResult<Option<Position>> {
+        if let Some(text) = self.value.extract::<&str>().ok().filter(|text| text.contains('/')) {
+            return text.parse().map(Some).map_err(|error| self.invalid(error));
+        }
         let Ok(tuple) = self.value.cast::<PyTuple>() else { return Ok(None) };
         let (version, file, message) = tuple
             .extract()

@@ -82,7 +82,7 @@ impl Queue {
             return self
                 .call(|queue| async move { queue.seek_position(&name, position).await.map(Position) });
         }
-        let to = to.start()?;
+        let to = to.start_or("; a Position, or its text (17/0/3), works too")?;
         self.call(|queue| async move { queue.seek(&name, to).await.map(Position) })
     }
 

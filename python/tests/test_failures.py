@@ -89,3 +89,15 @@ def test_a_task_seeks_to_the_message_that_it_buried(store: Store, queue: s3mq.Qu
 
     send(queue, "a", "b", "c")
     asyncio.run(main())
+
+
+def test_seek_takes_the_text_of_a_position_and_its_errors_say_so(queue: s3mq.Queue) -> None:
+    send(queue, "a", "b")
+    queue.subscribe("billing").close()
+    assert queue.seek("billing", "1/0/1") == (1, 0, 1)
+    with queue.subscribe("billing") as billing:
+        assert receive(billing).data == b"b"
+    wrong: list[Any] = ["1/0", "1/0/-1", "1/0/1/0", "soon", 1.5]
+    for to in wrong:
+        with pytest.raises(s3mq.InvalidError if isinstance(to, str) else TypeError, match="17/0/3"):
+            queue.seek("billing", to)

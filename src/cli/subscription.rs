@@ -55,20 +55,12 @@ enum Target {
     Position(Position),
 }
 
-/// A position is written as `s3mq stats` prints it.
 fn parse_target(text: &str) -> Result<Target, String> {
-    let position = |version: &str, file: &str, message: &str| {
-        Some(Position {
-            version: version.parse().ok()?,
-            file: file.parse().ok()?,
-            message: message.parse().ok()?,
-        })
-    };
-    match text.trim().split('/').collect::<Vec<_>>()[..] {
-        [version, file, message] => position(version, file, message)
-            .map(Target::Position)
-            .ok_or_else(|| "a position is three numbers, such as 17/0/3".to_owned()),
-        _ => text.parse().map(Target::Start).map_err(|error| error.to_string()),
+    match text.contains('/') {
+        true => text.parse().map(Target::Position).map_err(|error| error.to_string()),
+        false => {
+            text.parse().map(Target::Start).map_err(|error| format!("{error}; a position (17/0/3) works too"))
+        }
     }
 }
 

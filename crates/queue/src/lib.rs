@@ -48,7 +48,7 @@ mod subscription_spec;
 mod table;
 
 pub use consume::dead_letter::DeadLetter;
-pub use consume::position::Position;
+pub use consume::position::{ParsePositionError, Position};
 pub use consume::start_at::{BeforeOldest, ParseStartError, ResolvedStart, StartAt};
 pub use data::parquet_file::{DataCompression, DataEncoding};
 pub use error::ErrorKind;

@@ -1,5 +1,7 @@
 //! Where a message is in a table.
 
+use std::str::FromStr;
+
 use serde::{Deserialize, Serialize};
 
 /// The place of a message in a table. Places are ordered as messages are delivered.
@@ -24,6 +26,26 @@ pub struct Position {
     pub file: u32,
     /// Which message of that file, from 0. Retractions and rows without data don't count.
     pub message: u64,
+}
+
+/// Text that is no [`Position`].
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("a position is three numbers, such as 17/0/3")]
+#[non_exhaustive]
+pub struct ParsePositionError;
+
+/// Reads `VERSION/FILE/MESSAGE`, as `s3mq stats` prints it.
+impl FromStr for Position {
+    type Err = ParsePositionError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let parts: Vec<_> = text.trim().split('/').collect();
+        let [version, file, message] = parts[..] else { return Err(ParsePositionError) };
+        match (version.parse(), file.parse(), message.parse()) {
+            (Ok(version), Ok(file), Ok(message)) => Ok(Self { version, file, message }),
+            _ => Err(ParsePositionError),
+        }
+    }
 }
 
 /// The number of a snapshot's first file. No commit has as many, so a saved position says by itself how to go on from it.
