@@ -78,6 +78,7 @@ pub(crate) async fn send(
     stop: &CancellationToken,
 ) -> Result<Sent, Failure> {
     let queue = Queue::of_checked(lake.clone());
+    let _series = queue.expect_producer();
     options.metrics.serve(&queue).map_err(Failure::usage)?;
     let builder = queue
         .producer()

@@ -89,6 +89,17 @@ fn promtool_accepts_the_metrics_of_send_and_receive() {
 }
 
 #[test]
+fn send_has_the_series_of_a_producer_before_its_first_message() {
+    let (store, address) = (Store::start(), free_address());
+    let mut sender = Command::new(env!("CARGO_BIN_EXE_s3mq"));
+    sender.args(["send", "--lake-path=t", "--quiet", &format!("--metrics-listen={address}")]);
+    let mut sender = sender.env_clear().envs(store.variables()).stdin(Stdio::piped()).spawn().unwrap();
+    let page = scrape_until(address, "s3mq_producer_pending{table=\"s3://s3mq/t\"}", |count| count == 0.0);
+    assert!(sender.wait().unwrap().success());
+    assert!(page.contains("s3mq_producer_failed_total{table=\"s3://s3mq/t\"} 0\n"), "{page}");
+}
+
+#[test]
 fn send_and_receive_refuse_an_address_in_use_unless_it_is_a_roles_variable() {
     let (store, taken) = (Store::start(), TcpListener::bind("127.0.0.4:0").unwrap());
     let address = taken.local_addr().unwrap().to_string();

@@ -141,6 +141,14 @@ impl Queue {
         self.lake.store().requests()
     }
 
+    /// For `s3mq send`, which opens its producer late: the page has a producer's series while the result is kept.
+    #[doc(hidden)]
+    pub fn expect_producer(&self) -> impl Send + Sync + use<> {
+        let store = StoreMetrics::new(self.lake.store());
+        let (table, idle) = (self.url(), ProducerMetrics { sent: 0, pending: 0, failed: 0, store });
+        self.registry.register(move |page| page.add_producer(&table, &idle))
+    }
+
     /// Runs the preflight before the first write: on a store that ignores conditions, writers overwrite each other.
     async fn check_store(&self, needs: Needs) -> Result<(), Error> {
         let (store, prefix) = (self.lake.store(), self.lake.prefix());
