@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from conftest import NEVER, PATIENCE, snippets
+from conftest import NEVER, PATIENCE, rule, snippets
 from services import Services, until
 
 import s3mq
@@ -41,10 +41,11 @@ def services(store: Store, tmp_path: Path) -> Iterator[Services]:
         yield services
 
 
-def write_recipe(framework: str, waits: bool, directory: Path) -> str:
+def write_recipe(framework: str, waits: bool, directory: Path, stall_timeout: int = PATIENCE) -> str:
     """Returns the command in its first line."""
     [code] = [code for code in snippets("docs/python.md", of_servers=True) if framework in code]
-    assert "continue_after_outage=True" in code
+    assert "continue_after_outage=True" in code and "stall_timeout=10" in code
+    code = code.replace("stall_timeout=10", f"stall_timeout={stall_timeout}")
     if not waits:
         code, waits_removed = re.subn(r"await committed|\.result\(\)", "", code)
         code, intervals = re.subn(r"commit_interval=[\d.]+", f"commit_interval={NEVER}", code)
@@ -103,6 +104,19 @@ def test_a_web_server_that_is_stopped_has_committed_all_that_it_accepted(
             services.close()
         list(buying)
     assert len(accepted) >= ORDERS and committed(queue) == sorted(accepted)
+
+
+@pytest.mark.parametrize("store", [rule("action = 'stall'\nnth = [1, 2]", "*.parquet")], indirect=True, ids=["outage"])
+def test_uvicorn_logs_an_outage_that_it_survived_when_it_is_stopped(
+    services: Services, capfd: pytest.CaptureFixture[str]
+) -> None:
+    command = write_recipe("fastapi", True, services.directory, stall_timeout=3)
+    server = services.python("-m", *command.split(), f"--fd={services.listener.fileno()}")
+    assert services.request("POST", "/orders/ann", "during")[0] == 500
+    until(lambda: services.request("POST", "/orders/ann", "after")[0] == 200, "it answers again")
+    server.terminate()
+    assert server.wait(PATIENCE) == -signal.SIGTERM
+    assert re.search(r"WARNING:root:\d+ messages? ha\w+ failed.*shutdown complete", capfd.readouterr().err, re.DOTALL)
 
 
 @pytest.mark.parametrize(("pool", "waits"), [("prefork", True), ("prefork", False), ("gevent", False)])
