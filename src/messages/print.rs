@@ -9,7 +9,7 @@ use time::OffsetDateTime;
 
 use super::output::Output;
 use crate::output::console::warn;
-use s3mq_queue::{MessageBatch, Position};
+use s3mq_queue::{DeadLetter, MessageBatch, Position};
 
 /// Messages are written once they have this many bytes.
 const WRITE_BYTES: usize = 128 << 10;
@@ -22,7 +22,7 @@ pub(super) enum Format {
     /// Each after its length in four bytes, big-endian
     #[value(alias = "length_prefixed")]
     LengthPrefixed,
-    /// One object a line, with position, commit_time, key, and data (data_base64 if it is not UTF-8)
+    /// One object a line, with position, commit_time, key, data (data_base64 if it is not UTF-8), and dead_letter if it is one
     Json,
 }
 
@@ -35,6 +35,8 @@ struct Envelope<'a> {
     data: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     data_base64: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    dead_letter: Option<DeadLetter>,
 }
 
 /// In UTC and always with milliseconds, so that times sort as text. `None` beyond the years 1970 to 9999.
@@ -71,7 +73,8 @@ impl Printer {
     /// Returns once the operating system has taken all of the messages.
     pub(super) fn print(&mut self, batch: &MessageBatch) -> io::Result<()> {
         let commit_time = batch.commit_time().filter(|_| self.format == Format::Json).and_then(rfc3339);
-        for ((message, key), position) in batch.data().zip(batch.keys()).zip(batch.positions()) {
+        let messages = batch.data().zip(batch.keys()).zip(batch.positions());
+        for (index, ((message, key), position)) in messages.enumerate() {
             let (head, delimiter) = match &self.key_delimiter {
                 Some(delimiter) => (key.unwrap_or_default(), delimiter.as_str()),
                 None => ("", ""),
@@ -96,10 +99,9 @@ impl Printer {
                 Format::Json => {
                     let data = str::from_utf8(message).ok();
                     let data_base64 = data.is_none().then(|| BASE64_STANDARD.encode(message));
-                    serde_json::to_writer(
-                        &mut self.buffer,
-                        &Envelope { position, commit_time: commit_time.as_deref(), key, data, data_base64 },
-                    )?;
+                    let (commit_time, dead_letter) = (commit_time.as_deref(), batch.dead_letter(index));
+                    let envelope = Envelope { position, commit_time, key, data, data_base64, dead_letter };
+                    serde_json::to_writer(&mut self.buffer, &envelope)?;
                     self.buffer.push(b'\n');
                 }
             }

@@ -119,6 +119,16 @@ fn refused_messages_go_to_the_dead_letters() {
     consumer.check(subscription["dead_lettered"] == 20 && subscription["redelivered"] == 40, subscription);
     let dead = store.s3mq("consumer --lake-path table-dead-letter --expected-messages 20").run();
     dead.exits(0).check(dead.event("consumed")["unstamped"] == 0, "they are the messages");
+    let printed = store.s3mq("receive --lake-path table-dead-letter --format json").run();
+    let mut origins = std::collections::BTreeSet::new();
+    for line in printed.exits(0).stdout.lines() {
+        let dead = &serde_json::from_str::<serde_json::Value>(line).unwrap()["dead_letter"];
+        let says_why =
+            dead["subscription"] == "billing" && dead["deliveries"] == 3 && dead["reason"].is_string();
+        printed.check(says_why, line);
+        origins.insert(dead["position"].to_string());
+    }
+    printed.check(origins.len() == 20, "each has its own position");
 }
 
 #[test]

@@ -7,7 +7,7 @@ use arrow_array::{Array, ArrayRef};
 use super::position::Position;
 
 /// Where a message of [`Queue::dead_letters`](crate::Queue::dead_letters) is from, and why it is there.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 #[non_exhaustive]
 pub struct DeadLetter {
     /// The subscription that gave up on it.

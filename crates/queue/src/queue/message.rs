@@ -155,6 +155,13 @@ impl MessageBatch {
         part.messages.map(move |index| part.batch.position_of(index))
     }
 
+    /// For `s3mq receive`: [`Message::dead_letter`] of the message with this index.
+    #[doc(hidden)]
+    pub fn dead_letter(&self, index: usize) -> Option<DeadLetter> {
+        let mut part = self.part();
+        part.batch.dead_letter(part.messages.nth(index)?)
+    }
+
     /// For `s3mq receive`: whether rows of its data file with `diff < 0` were left out.
     #[doc(hidden)]
     pub fn has_retractions(&self) -> bool {
