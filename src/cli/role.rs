@@ -11,6 +11,7 @@ use crate::exit::{Exit, Failure};
 use crate::launch::local::ROLE_VARIABLE;
 use crate::model::config::{CommitArgs, CommitInterval, ConsumerArgs, ProducerArgs, defaults};
 use crate::model::role::{Kind, Role};
+use crate::model::units::parse_address;
 use crate::output::metrics;
 pub(super) use crate::roles::process::report;
 use crate::roles::process::{Process, until_stopped};
@@ -40,7 +41,7 @@ pub(super) struct RoleArgs {
     pub quiet: bool,
 
     /// Serve the role's figures to Prometheus at http://ADDRESS/metrics [default: none are served]
-    #[arg(long, value_name = "IP:PORT")]
+    #[arg(long, value_name = "IP:PORT", value_parser = parse_address)]
     pub metrics_listen: Option<SocketAddr>,
 
     /// Clock readings that stamps count from, so that two processes of one host agree

@@ -10,6 +10,7 @@ use super::faults::FaultArgs;
 use super::storage::variable;
 use super::store_model::ModelArgs;
 use crate::exit::Exit;
+use crate::model::units::parse_address;
 use crate::output::console::{say, say_faults};
 use crate::system::signals;
 use crate::transport::delta::fired;
@@ -22,7 +23,7 @@ use s3mq_server::{Config, Credentials, Limits, Server, Upstream};
 #[derive(Debug, ClapArgs)]
 pub(super) struct Args {
     /// Address to listen on; port 0 takes a free one
-    #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:0")]
+    #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:0", value_parser = parse_address)]
     listen: SocketAddr,
 
     /// Keep objects in files below this directory [default: in memory]

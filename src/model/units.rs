@@ -300,6 +300,11 @@ pub fn grouped(count: u64) -> String {
     indicatif::HumanCount(count).to_string()
 }
 
+/// An address to listen on.
+pub(crate) fn parse_address(text: &str) -> Result<std::net::SocketAddr, &'static str> {
+    text.parse().map_err(|_| "give an IP address and a port, such as 127.0.0.1:9100 or [::1]:9100")
+}
+
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]

@@ -17,6 +17,7 @@ use tokio::net::TcpListener;
 
 use crate::measure::LatencySummary;
 use crate::model::events::Event;
+use crate::model::units::parse_address;
 use s3mq_queue::{Queue, prometheus_text};
 
 const HELP: [(&str, &str); 16] = [
@@ -58,7 +59,7 @@ pub(crate) fn listen(address: SocketAddr) -> Result<(), String> {
 #[derive(Debug, clap::Args)]
 pub(crate) struct MetricsArgs {
     /// Serve figures to Prometheus at http://ADDRESS/metrics [default: none are served]
-    #[arg(long, value_name = "ADDRESS")]
+    #[arg(long, value_name = "ADDRESS", value_parser = parse_address)]
     metrics_listen: Option<SocketAddr>,
 }
 

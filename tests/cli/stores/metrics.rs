@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use super::{ROLES, at};
 use crate::gateway::{Gateway, refusal};
-use crate::harness::{Running, S3mq};
+use crate::harness::{Running, S3mq, s3mq};
 use crate::processes::wait_for;
 use crate::store::Store;
 
@@ -107,6 +107,13 @@ fn send_and_receive_refuse_an_address_in_use_unless_it_is_a_roles_variable() {
         let command = || store.s3mq(command).stdin_of("");
         command().env("S3MQ_METRICS_LISTEN", &address).run().exits(0);
         command().args(["--metrics-listen", &address]).run().exits(2).complains(&["cannot serve metrics"]);
+    }
+}
+
+#[test]
+fn a_name_in_place_of_an_address_is_refused_with_an_example() {
+    for option in ["send --metrics-listen", "consumer --metrics-listen", "serve --listen"] {
+        s3mq(option).arg("localhost:9100").run().refuses(&["127.0.0.1:9100"]);
     }
 }
 
