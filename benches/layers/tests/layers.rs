@@ -42,8 +42,9 @@ struct Layers {
 
 impl Layers {
     fn new(arguments: &str) -> Self {
+        // Not `env!`: the shell of .cargo/rustc-wrapper.sh drops variables that have a hyphen.
         let (mut command, directory) =
-            (Command::new(env!("CARGO_BIN_EXE_s3mq-layers")), tempfile::tempdir().unwrap());
+            (Command::new(std::env::var("CARGO_BIN_EXE_s3mq-layers").unwrap()), tempfile::tempdir().unwrap());
         command.args(arguments.split_whitespace()).env_clear().current_dir(directory.path());
         Self { command, directory }
     }
