@@ -15,13 +15,13 @@ use crate::files::Files;
 use crate::multipart::Uploads;
 use crate::objects::ReadConditions;
 use crate::service::Service;
-use crate::store::{Conditions, Found, Store};
+use crate::store::{Conditions, Recovered, Store};
 
 fn stores() -> Vec<(Store, Option<TempDir>)> {
     let dir = TempDir::new().unwrap();
     let (files, found) = Files::open(dir.path().to_owned()).unwrap();
     let stores = vec![
-        (Store::new(None, Found::default(), unlimited()), None),
+        (Store::new(None, Recovered::default(), unlimited()), None),
         (Store::new(Some(files), found, unlimited()), Some(dir)),
     ];
     for (store, _) in &stores {
