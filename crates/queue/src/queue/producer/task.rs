@@ -32,7 +32,7 @@ impl Shared {
     /// Appends batches until the producer is closed or fails.
     pub(super) async fn run(self: &Arc<Self>, epochs: Epochs) -> Result<(), Error> {
         let Some(timeout) = self.rules.message_timeout else {
-            return self.append_all(self.start_epoch(&epochs)).await.map_err(Error::from);
+            return self.append_all(self.start_epoch(&epochs)).await.map_err(epoch_error);
         };
         let ended = tokio::select! {
             biased;
@@ -56,7 +56,7 @@ impl Shared {
             let Err(error) = self.append_all(producer).await else { return Ok(()) };
             // After an outage, the log may not show what became of a commit. If the store refuses commits, the fence fails too.
             let is_of_a_commit = error.is_of_a_commit();
-            let error = Error::from(error);
+            let error = epoch_error(error);
             if !is_of_a_commit && error.kind() != ErrorKind::Unavailable || self.state.lock().is_done() {
                 return Err(error);
             }
@@ -155,6 +155,14 @@ impl Shared {
             }
             sleep(LOOK_INTERVAL).await;
         }
+    }
+}
+
+/// A runtime that ends drops the epoch's tasks and the producer's in any order. Callers get the same kind of error.
+fn epoch_error(error: CoreError) -> Error {
+    match error {
+        CoreError::TaskEnded(_) => Error::new(ErrorKind::Closed, error.to_string()),
+        error => error.into(),
     }
 }
 
