@@ -72,7 +72,7 @@ chaos *flags="":
 
 # The queue in one process on a paused clock, with freezes, outages, retention and clean
 simulate seeds="0..10000":
-    RUSTC_WORKSPACE_WRAPPER= S3MQ_SIMULATION_SEEDS={{seeds}} cargo test --release --lib simulation:: -- --nocapture
+    S3MQ_SIMULATION_SEEDS={{seeds}} cargo test --release --lib simulation:: -- --nocapture
 
 # Kill the processes of examples/timezones and see that each event comes through once; --rounds, --kills, --seed
 timezones-chaos *flags="":
