@@ -36,7 +36,7 @@ use s3mq_clock::Anchor;
 /// Where in the log a consumer begins.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Start {
-    /// The oldest version that the log still has, or a [snapshot](Consumer::snapshot) if the log can't deliver the table's
+    /// The oldest version that the log still has, or a [snapshot](crate::Consumer::snapshot) if the log can't deliver the table's
     /// rows, as after another client's OPTIMIZE and VACUUM.
     #[default]
     Earliest,

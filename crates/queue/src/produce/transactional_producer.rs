@@ -24,7 +24,8 @@ use crate::table::transaction::{TxnProposal, conflict, last_transactions};
 pub struct Transaction<'a> {
     /// The application's id: stable across restarts, and used by one writer at a time.
     pub app_id: &'a str,
-    /// The current version, from [`TransactionalProducer::last_txns`] or the last append; `None` if there is none.
+    /// The current version, from [`TransactionalProducer::last_txns`](crate::TransactionalProducer::last_txns) or the last append;
+    /// `None` if there is none.
     pub expected: Option<i64>,
     /// The version that this commit sets.
     pub next: i64,
