@@ -114,7 +114,7 @@ PARTS = {
         servers=(MINIO,),
     ),
     "layers": Part(small.layers, {}, {"seconds": 1}),
-    "code-cost": Part(code_cost.measure, {MEASUREMENTS: code_cost.render}, {"batches": 100, "runs": 3}, {"batches": 2}),
+    "code-cost": Part(code_cost.measure, {MEASUREMENTS: code_cost.render}, {"batches": 20, "runs": 3}, {"batches": 2}),
     "calibration": Part(calibration.measure, {MEASUREMENTS: calibration.render}, {"seconds": 4, "repeats": 2}),
     "confidence": Part(confidence.measure, {"docs/confidence.md": confidence.render}),
     "targets": Part(
