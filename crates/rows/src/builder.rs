@@ -1,0 +1,104 @@
+//! Collecting rows into an Arrow batch.
+
+use std::ops::Range;
+
+use arrow_array::cast::AsArray;
+use arrow_array::{Array, RecordBatch, StructArray};
+use arrow_buffer::ArrowNativeType;
+use arrow_schema::DataType;
+
+use crate::column::{Column, width};
+use crate::error::RowError;
+use crate::json;
+use crate::schema::Schema;
+use crate::value::Value;
+
+/// Collects rows into a batch. A row that is refused leaves no trace.
+#[derive(Clone, Debug)]
+pub struct RowBuilder {
+    schema: Schema,
+    rows: Column,
+}
+
+impl RowBuilder {
+    /// An empty builder.
+    pub fn new(schema: &Schema) -> Self {
+        Self { schema: schema.clone(), rows: Column::new(&schema.root) }
+    }
+
+    /// The schema of its rows.
+    pub fn schema(&self) -> &Schema {
+        &self.schema
+    }
+
+    /// Adds the row in a JSON object, spelled as by [`write_json`](crate::write_json). A byte order mark and white space may
+    /// be around it, decimals may be in quotes, and `NaN` and the infinities without them.
+    pub fn push_json(&mut self, line: &[u8]) -> Result<(), RowError> {
+        self.whole(|rows| json::read(line, rows))
+    }
+
+    /// Adds a row: a [`Value::Struct`], or a [`Value::Map`] with the names of columns as keys.
+    pub fn push(&mut self, row: &Value<'_>) -> Result<(), RowError> {
+        self.whole(|rows| if *row == Value::Null { Err(rows.refuse("null")) } else { rows.push(row) })
+    }
+
+    /// Adds a copy of all rows of a batch, converted as by [`Schema::conform_frame`], or none of them.
+    pub fn append(&mut self, batch: &RecordBatch) -> Result<(), RowError> {
+        let batch = StructArray::from(self.schema.conform_frame(batch)?);
+        self.whole(|rows| rows.append(&batch))
+    }
+
+    fn whole(&mut self, push: impl FnOnce(&mut Column) -> Result<(), RowError>) -> Result<(), RowError> {
+        let len = self.len();
+        push(&mut self.rows).inspect_err(|_| self.rows.truncate(len))
+    }
+
+    /// The number of rows.
+    pub fn len(&self) -> usize {
+        self.rows.len()
+    }
+
+    /// Whether it has no rows.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// The size of the rows in memory, apart from a bit for each value that may be null.
+    pub fn bytes(&self) -> usize {
+        self.rows.bytes()
+    }
+
+    /// Keeps only the first `rows` rows.
+    pub fn truncate(&mut self, rows: usize) {
+        self.rows.truncate(rows.min(self.len()));
+    }
+
+    /// Takes the rows, and leaves the builder empty.
+    #[expect(clippy::expect_used, reason = "Arrow checks only what each push has checked")]
+    pub fn finish(&mut self) -> RecordBatch {
+        self.rows.finish().expect("the columns fit the schema").as_struct().into()
+    }
+}
+
+/// The size of some rows of a built or conformed batch, as [`RowBuilder::bytes`] counts it. Takes the same time for any
+/// number of rows. Panics unless the batch has them.
+pub fn bytes(batch: &RecordBatch, rows: Range<usize>) -> usize {
+    batch.columns().iter().map(|column| array_bytes(column, rows.clone())).sum()
+}
+
+fn array_bytes(array: &dyn Array, rows: Range<usize>) -> usize {
+    let within = |offsets: &[i32]| offsets[rows.start].as_usize()..offsets[rows.end].as_usize();
+    let content = match array.data_type() {
+        DataType::Utf8 => within(array.as_string::<i32>().offsets()).len(),
+        DataType::Binary => within(array.as_binary::<i32>().offsets()).len(),
+        DataType::List(_) => {
+            array_bytes(array.as_list::<i32>().values(), within(array.as_list::<i32>().offsets()))
+        }
+        DataType::Map(..) => array_bytes(array.as_map().entries(), within(array.as_map().offsets())),
+        DataType::Struct(_) => {
+            return array.as_struct().columns().iter().map(|child| array_bytes(child, rows.clone())).sum();
+        }
+        data_type => return rows.len() * width(data_type),
+    };
+    content + rows.len() * size_of::<i32>()
+}

@@ -1,0 +1,481 @@
+//! A column that grows value by value. The rules for what fits a type are here, for values from any source.
+//!
+//! A push that fails may leave a part of its value behind, which [`Column::truncate`] removes.
+
+use std::fmt::Display;
+use std::mem;
+use std::ops::Range;
+use std::sync::Arc;
+
+use arrow_array::cast::AsArray;
+use arrow_array::types::{ByteArrayType, Utf8Type};
+use arrow_array::{
+    Array, ArrayRef, BinaryArray, BooleanArray, GenericByteArray, ListArray, MapArray, NullArray,
+    PrimitiveArray, StructArray, downcast_primitive, downcast_primitive_array,
+};
+use arrow_buffer::{ArrowNativeType, Buffer, MutableBuffer, NullBuffer, NullBufferBuilder, OffsetBuffer};
+use arrow_schema::{ArrowError, DataType};
+
+use crate::error::{RowError, excerpt};
+use crate::schema::{Field, Kind};
+use crate::value::{Value, span};
+use crate::{number, time};
+
+#[derive(Debug)]
+pub(crate) struct Column {
+    pub field: Arc<Field>,
+    /// Also counts the values.
+    nulls: NullBufferBuilder,
+    /// The values of a primitive type, as Arrow has them; but a byte for each boolean.
+    values: MutableBuffer,
+    /// The bytes of each value; 0 unless all have the same size.
+    width: usize,
+    /// Where each string, list or map ends, after a leading 0; empty for other types.
+    offsets: Vec<i32>,
+    pub children: Vec<Column>,
+}
+
+impl Clone for Column {
+    fn clone(&self) -> Self {
+        let mut nulls = NullBufferBuilder::new(0);
+        nulls.append_buffer(&self.nulls.finish_cloned().unwrap_or_else(|| NullBuffer::new_valid(self.len())));
+        let mut values = MutableBuffer::new(self.values.len());
+        values.extend_from_slice(&self.values);
+        let (field, offsets, children) = (self.field.clone(), self.offsets.clone(), self.children.clone());
+        Self { field, nulls, values, width: self.width, offsets, children }
+    }
+}
+
+/// The bytes of each value of a type; 0 unless all have the same size.
+pub(crate) fn width(data_type: &DataType) -> usize {
+    data_type.primitive_width().unwrap_or(usize::from(*data_type == DataType::Boolean))
+}
+
+impl Column {
+    pub(crate) fn new(field: &Arc<Field>) -> Self {
+        let has_offsets = matches!(field.kind, Kind::String | Kind::Binary | Kind::List | Kind::Map);
+        Self {
+            field: field.clone(),
+            nulls: NullBufferBuilder::new(0),
+            values: MutableBuffer::new(0),
+            width: width(field.arrow.data_type()),
+            offsets: if has_offsets { vec![0] } else { Vec::new() },
+            children: field.children.iter().map(Self::new).collect(),
+        }
+    }
+
+    #[inline]
+    pub(crate) fn len(&self) -> usize {
+        self.nulls.len()
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        let offsets = self.offsets.len().saturating_sub(1) * size_of::<i32>();
+        self.values.len() + offsets + self.children.iter().map(Self::bytes).sum::<usize>()
+    }
+
+    /// Keeps the first `len` values, which must be whole.
+    pub(crate) fn truncate(&mut self, len: usize) {
+        self.nulls.truncate(len);
+        self.offsets.truncate(len + 1);
+        let end = self.offsets.last().map(|end| end.as_usize());
+        self.values.truncate(end.unwrap_or(len * self.width));
+        self.children.iter_mut().for_each(|child| child.truncate(end.unwrap_or(len)));
+    }
+
+    pub(crate) fn push(&mut self, value: &Value<'_>) -> Result<(), RowError> {
+        let fits = match (self.field.kind, value) {
+            (_, Value::Null) if self.field.is_nullable() => {
+                self.push_null();
+                return Ok(());
+            }
+            (_, Value::Null) => return Err(not_nullable()),
+            (Kind::String, Value::Text(text)) => return self.push_bytes(text.as_bytes()),
+            (Kind::String, Value::Bytes(bytes)) if str::from_utf8(bytes).is_ok() => {
+                return self.push_bytes(bytes);
+            }
+            (Kind::Binary, Value::Bytes(bytes)) => return self.push_bytes(bytes),
+            (Kind::Boolean, Value::Boolean(boolean)) => self.push_fixed(Some(u8::from(*boolean))),
+            (Kind::Byte, _) => self.push_integer::<i8>(value),
+            (Kind::Short, _) => self.push_integer::<i16>(value),
+            (Kind::Integer, _) => self.push_integer::<i32>(value),
+            (Kind::Long, _) => self.push_integer::<i64>(value),
+            (Kind::Float, _) => self.push_fixed(number::float(value)),
+            (Kind::Double, _) => self.push_fixed(number::double(value)),
+            (Kind::Decimal { precision, scale }, _) => {
+                let digits = match value {
+                    Value::Text(text) => number::parse_scaled(text, scale),
+                    _ => number::scaled(value, scale),
+                };
+                self.push_fixed(digits.filter(|digits| digits.unsigned_abs() < 10u128.pow(precision.into())))
+            }
+            (Kind::Date, _) => self.push_fixed(time::days(value)),
+            (Kind::Timestamp, _) => self.push_fixed(time::micros(value, true)),
+            (Kind::TimestampNtz, _) => self.push_fixed(time::micros(value, false)),
+            (Kind::Struct | Kind::List | Kind::Map, _) => return self.push_nested(value),
+            _ => false,
+        };
+        if fits { Ok(()) } else { Err(self.misfit(value)) }
+    }
+
+    /// Adds a null even if the column isn't nullable, as is needed within a struct that is null.
+    pub(crate) fn push_null(&mut self) {
+        self.nulls.append_null();
+        self.values.extend_zeros(self.width);
+        match self.offsets.last() {
+            Some(end) => self.offsets.push(*end),
+            None => self.children.iter_mut().for_each(Self::push_null),
+        }
+    }
+
+    #[inline]
+    fn push_fixed<T: ArrowNativeType>(&mut self, value: Option<T>) -> bool {
+        if let Some(value) = value {
+            self.values.push(value);
+            self.nulls.append_non_null();
+        }
+        value.is_some()
+    }
+
+    #[inline]
+    fn push_integer<T: ArrowNativeType + TryFrom<i128>>(&mut self, value: &Value<'_>) -> bool {
+        self.push_fixed(number::scaled(value, 0).and_then(|integer| T::try_from(integer).ok()))
+    }
+
+    #[inline]
+    fn push_bytes(&mut self, bytes: &[u8]) -> Result<(), RowError> {
+        self.offsets.push(offset(self.values.len() + bytes.len())?);
+        self.values.extend_from_slice(bytes);
+        self.nulls.append_non_null();
+        Ok(())
+    }
+
+    fn push_nested(&mut self, value: &Value<'_>) -> Result<(), RowError> {
+        match (self.field.kind, value) {
+            (Kind::Struct, Value::Struct(fields)) => {
+                for (index, (name, value)) in fields.iter().enumerate() {
+                    self.push_field(name, index, |column| column.push(value))?;
+                }
+            }
+            (Kind::Struct, Value::Map(fields)) => {
+                for (index, (name, value)) in fields.iter().enumerate() {
+                    let Value::Text(name) = name else {
+                        return Err(RowError::new(format!("{} is not the name of a field", describe(name))));
+                    };
+                    self.push_field(name, index, |column| column.push(value))?;
+                }
+            }
+            (Kind::List, Value::List(items)) => {
+                for (index, item) in items.iter().enumerate() {
+                    self.children[0].push(item).map_err(|error| error.in_item(index))?;
+                }
+            }
+            (Kind::Map, Value::Map(entries)) => {
+                entries
+                    .iter()
+                    .try_for_each(|(key, value)| self.push_entry(key, |column| column.push(value)))?;
+            }
+            (Kind::Map, Value::List(pairs)) => {
+                for (index, pair) in pairs.iter().enumerate() {
+                    let (key, value) = as_pair(pair).ok_or_else(|| not_a_pair().in_item(index))?;
+                    self.push_entry(key, |column| column.push(value))?;
+                }
+            }
+            // pandas and polars turn dicts into structs, in which a key that other rows have becomes null.
+            (Kind::Map, Value::Struct(fields)) => {
+                for (name, value) in fields {
+                    if *value == Value::Null {
+                        let problem =
+                            "a struct's null may be a missing key or a null value; make the column a map";
+                        return Err(RowError::new(problem).in_field(name));
+                    }
+                    self.push_entry(&Value::Text(name.as_ref().into()), |column| column.push(value))?;
+                }
+            }
+            _ => return Err(self.misfit(value)),
+        }
+        self.close()
+    }
+
+    /// Gives a field of the open struct its value. Rows mostly have their fields in the schema's order, so `guess` is the
+    /// index that is tried first. Returns the index.
+    #[inline]
+    pub(crate) fn push_field(
+        &mut self,
+        name: &str,
+        guess: usize,
+        push: impl FnOnce(&mut Self) -> Result<(), RowError>,
+    ) -> Result<usize, RowError> {
+        let len = self.len();
+        let mut indexes = (guess..self.children.len()).chain(0..guess.min(self.children.len()));
+        let pushed = match indexes.find(|index| self.children[*index].field.name() == name) {
+            None => Err(unknown_field()),
+            Some(index) if self.children[index].len() > len => Err(repeated_field()),
+            Some(index) => push(&mut self.children[index]).map(|()| index),
+        };
+        pushed.map_err(|error| error.in_field(name))
+    }
+
+    /// Adds an entry to the open map.
+    pub(crate) fn push_entry(
+        &mut self,
+        key: &Value<'_>,
+        push_value: impl FnOnce(&mut Self) -> Result<(), RowError>,
+    ) -> Result<(), RowError> {
+        let index = self.open_items().len();
+        self.children[0].push(key).map_err(|error| error.in_field("key").in_item(index))?;
+        push_value(&mut self.children[1]).map_err(|error| match key {
+            Value::Text(key) => error.in_field(key),
+            _ => error.in_field("value").in_item(index),
+        })
+    }
+
+    /// The items that were pushed for the open list or map.
+    fn open_items(&self) -> Range<usize> {
+        self.offsets[self.len()].as_usize()..self.children[0].len()
+    }
+
+    /// Ends the struct, list or map whose content was pushed to the children.
+    pub(crate) fn close(&mut self) -> Result<(), RowError> {
+        if self.field.kind == Kind::Struct {
+            let len = self.len();
+            for missing in self.children.iter_mut().filter(|child| child.len() == len) {
+                if !missing.field.is_nullable() {
+                    return Err(missing_field().in_field(missing.field.name()));
+                }
+                missing.push_null();
+            }
+        } else {
+            let items = self.open_items();
+            if self.field.kind == Kind::Map {
+                self.children[0].check_keys(items.clone())?;
+            }
+            self.offsets.push(offset(items.end)?);
+        }
+        self.nulls.append_non_null();
+        Ok(())
+    }
+
+    /// Checks that these values can be the keys of one map: Spark and DuckDB fail on a key that is there twice.
+    pub(crate) fn check_keys(&self, keys: Range<usize>) -> Result<(), RowError> {
+        if self.has_duplicates(keys) { Err(RowError::new("the map has a key twice")) } else { Ok(()) }
+    }
+
+    fn has_duplicates(&self, keys: Range<usize>) -> bool {
+        if keys.len() <= 16 && self.field.kind == Kind::String {
+            let key = |index| &self.values[span(&self.offsets, index)];
+            return keys.clone().any(|a| (keys.start..a).any(|b| key(a) == key(b)));
+        }
+        let (mut bytes, mut ends) = (Vec::new(), vec![0]);
+        for key in keys {
+            self.write_identity(key, &mut bytes);
+            ends.push(bytes.len());
+        }
+        let mut identities: Vec<_> = ends.windows(2).map(|ends| &bytes[ends[0]..ends[1]]).collect();
+        identities.sort_unstable();
+        identities.windows(2).any(|pair| pair[0] == pair[1])
+    }
+
+    /// Writes bytes that are the same for two values just if SQL finds these equal.
+    fn write_identity(&self, index: usize, out: &mut Vec<u8>) {
+        let range = if self.offsets.is_empty() { index..index + 1 } else { span(&self.offsets, index) };
+        out.push(self.nulls.is_valid(index).into());
+        if !self.nulls.is_valid(index) {
+            return;
+        }
+        out.extend((range.len() as u32).to_le_bytes());
+        // Adding zero turns -0.0 into 0.0.
+        let canonical = |float: f64| if float.is_nan() { f64::NAN } else { float + 0.0 }.to_le_bytes();
+        match self.field.kind {
+            Kind::Float => out.extend(canonical(self.values.typed_data::<f32>()[index].into())),
+            Kind::Double => out.extend(canonical(self.values.typed_data::<f64>()[index])),
+            Kind::String | Kind::Binary => out.extend(&self.values[range]),
+            Kind::Struct | Kind::List | Kind::Map => {
+                range.for_each(|index| {
+                    self.children.iter().for_each(|child| child.write_identity(index, out))
+                });
+            }
+            _ => out.extend(&self.values[index * self.width..][..self.width]),
+        }
+    }
+
+    /// Copies an array that was conformed to the column's field.
+    pub(crate) fn append(&mut self, array: &dyn Array) -> Result<(), RowError> {
+        match self.field.kind {
+            Kind::Void => {}
+            Kind::Boolean => self.values.extend(array.as_boolean().values().iter().map(u8::from)),
+            Kind::String => self.append_bytes(array.as_string::<i32>())?,
+            Kind::Binary => self.append_bytes(array.as_binary::<i32>())?,
+            Kind::Struct => self.append_children(array.as_struct().columns())?,
+            Kind::List => {
+                let lists = array.as_list::<i32>();
+                let items = self.append_offsets(lists.offsets())?;
+                self.children[0].append(&lists.values().slice(items.start, items.len()))?;
+            }
+            Kind::Map => {
+                let maps = array.as_map();
+                let entries = self.append_offsets(maps.offsets())?;
+                self.append_children(maps.entries().slice(entries.start, entries.len()).columns())?;
+            }
+            _ => downcast_primitive_array! {
+                array => self.values.extend_from_slice(array.values()),
+                other => return Err(RowError::new(format!("{other} is not a type of Delta"))),
+            },
+        }
+        match array.nulls() {
+            Some(nulls) => self.nulls.append_buffer(nulls),
+            None => self.nulls.append_n_non_nulls(array.len()),
+        }
+        Ok(())
+    }
+
+    fn append_children(&mut self, arrays: &[ArrayRef]) -> Result<(), RowError> {
+        self.children.iter_mut().zip(arrays).try_for_each(|(child, array)| child.append(array))
+    }
+
+    fn append_bytes<T: ByteArrayType<Offset = i32>>(
+        &mut self,
+        array: &GenericByteArray<T>,
+    ) -> Result<(), RowError> {
+        let bytes = self.append_offsets(array.offsets())?;
+        self.values.extend_from_slice(&array.value_data()[bytes]);
+        Ok(())
+    }
+
+    /// Returns the bytes or items that the offsets span.
+    fn append_offsets(&mut self, offsets: &[i32]) -> Result<Range<usize>, RowError> {
+        let (start, end) = (self.offsets[self.len()], offsets[offsets.len() - 1]);
+        let spanned = offsets[0].as_usize()..end.as_usize();
+        offset(start.as_usize() + spanned.len())?;
+        self.offsets.extend(offsets[1..].iter().map(|end| end - offsets[0] + start));
+        Ok(spanned)
+    }
+
+    /// Takes the values, and leaves the column empty.
+    pub(crate) fn finish(&mut self) -> Result<ArrayRef, ArrowError> {
+        let children = self.children.iter_mut().map(Self::finish).collect::<Result<Vec<_>, _>>()?;
+        let (len, nulls) = (self.len(), self.nulls.finish());
+        let values = Buffer::from(mem::take(&mut self.values));
+        let mut offsets = || OffsetBuffer::new(mem::replace(&mut self.offsets, vec![0]).into());
+        let data_type = self.field.arrow.data_type();
+        macro_rules! primitive {
+            ($type:ty) => {
+                Arc::new(
+                    PrimitiveArray::<$type>::try_new(values.into(), nulls)?.with_data_type(data_type.clone()),
+                )
+            };
+        }
+        Ok(match self.field.kind {
+            Kind::Boolean => {
+                Arc::new(BooleanArray::new(values.iter().map(|byte| *byte != 0).collect(), nulls))
+            }
+            Kind::String => Arc::new(GenericByteArray::<Utf8Type>::try_new(offsets(), values, nulls)?),
+            Kind::Binary => Arc::new(BinaryArray::try_new(offsets(), values, nulls)?),
+            Kind::Struct => nested(data_type, None, children, nulls, len)?,
+            Kind::List | Kind::Map => nested(data_type, Some(offsets()), children, nulls, len)?,
+            _ => downcast_primitive! {
+                data_type => (primitive),
+                _ => Arc::new(NullArray::new(len)),
+            },
+        })
+    }
+
+    #[cold]
+    fn misfit(&self, value: &Value<'_>) -> RowError {
+        self.refuse(describe(value))
+    }
+
+    /// The error for a value that doesn't fit the type.
+    #[cold]
+    pub(crate) fn refuse(&self, value: impl Display) -> RowError {
+        let kind = self.field.kind;
+        let takes = match kind {
+            _ if self.field.name().is_empty() => {
+                return RowError::new(format!("{value} is not a row, which has its columns by name"));
+            }
+            Kind::Binary => ", which takes bytes, or base64 in JSON",
+            Kind::Date => ", which takes a date such as 2026-01-31",
+            Kind::Timestamp => ", which takes whole microseconds with a zone, such as 2026-01-31T12:00:00Z",
+            Kind::TimestampNtz => {
+                ", which takes whole microseconds without a zone, such as 2026-01-31T12:00:00"
+            }
+            _ => "",
+        };
+        RowError::new(format!("{value} doesn't fit the type {kind}{takes}"))
+    }
+}
+
+/// An array of structs or, with offsets, of lists or maps.
+pub(crate) fn nested(
+    data_type: &DataType,
+    offsets: Option<OffsetBuffer<i32>>,
+    children: Vec<ArrayRef>,
+    nulls: Option<NullBuffer>,
+    len: usize,
+) -> Result<ArrayRef, ArrowError> {
+    Ok(match (data_type, offsets) {
+        (DataType::Struct(fields), _) => {
+            Arc::new(StructArray::try_new_with_length(fields.clone(), children, nulls, len)?)
+        }
+        (DataType::List(element), Some(offsets)) => {
+            Arc::new(ListArray::try_new(element.clone(), offsets, children[0].clone(), nulls)?)
+        }
+        (DataType::Map(entry, _), Some(offsets)) => {
+            let len = children[0].len();
+            let entries = nested(entry.data_type(), None, children, None, len)?;
+            Arc::new(MapArray::try_new(entry.clone(), offsets, entries.as_struct().clone(), nulls, false)?)
+        }
+        _ => return Err(ArrowError::InvalidArgumentError(format!("{data_type} is not nested"))),
+    })
+}
+
+/// `[key, value]`, or `{"key": key, "value": value}` as polars has the entries of a map.
+fn as_pair<'a, 'v>(pair: &'a Value<'v>) -> Option<(&'a Value<'v>, &'a Value<'v>)> {
+    match pair {
+        Value::List(pair) if pair.len() == 2 => Some((&pair[0], &pair[1])),
+        Value::Struct(pair) if pair.iter().map(|(name, _)| name).eq(["key", "value"]) => {
+            Some((&pair[0].1, &pair[1].1))
+        }
+        _ => None,
+    }
+}
+
+fn describe(value: &Value<'_>) -> String {
+    match value {
+        Value::List(_) => "a list".to_owned(),
+        Value::Struct(_) | Value::Map(_) => "an object".to_owned(),
+        Value::Bytes(_) => "a byte string".to_owned(),
+        Value::Unsupported(what) => excerpt(what),
+        _ => {
+            let mut json = Vec::new();
+            value.write_json(&mut json);
+            excerpt(&String::from_utf8_lossy(&json))
+        }
+    }
+}
+
+#[inline]
+pub(crate) fn offset(end: usize) -> Result<i32, RowError> {
+    end.try_into()
+        .map_err(|_| RowError::new("a column of a batch can't have more than 2 GiB; send less at a time"))
+}
+
+pub(crate) fn not_nullable() -> RowError {
+    RowError::new("it is null, but not nullable")
+}
+
+pub(crate) fn missing_field() -> RowError {
+    RowError::new("it is missing, but not nullable")
+}
+
+pub(crate) fn unknown_field() -> RowError {
+    RowError::new("the schema has no such field")
+}
+
+pub(crate) fn repeated_field() -> RowError {
+    RowError::new("the field is there twice")
+}
+
+pub(crate) fn not_a_pair() -> RowError {
+    RowError::new("an entry of a map must be a pair: [key, value]")
+}

@@ -1,0 +1,262 @@
+//! Arrow batches of other shapes and types as batches of a schema: users' frames, and those of data files.
+//!
+//! An array that has the right type is shared. Structs and lists are taken apart, and any other array is converted value by
+//! value, by the rules of [`Column`]. Arrow may keep any value under a null struct or list; such values are never judged.
+
+use std::sync::Arc;
+
+use arrow_array::cast::AsArray;
+use arrow_array::types::{Decimal128Type, TimestampMicrosecondType};
+use arrow_array::{Array, ArrayRef, RecordBatch, StructArray, UInt64Array, new_null_array};
+use arrow_buffer::{ArrowNativeType, NullBuffer, OffsetBuffer};
+use arrow_schema::{DataType, Fields, TimeUnit};
+use arrow_select::take::take;
+
+use crate::column::{Column, missing_field, nested, not_nullable, offset, repeated_field, unknown_field};
+use crate::error::RowError;
+use crate::partition;
+use crate::schema::{Field, Kind, Schema, is_pandas_index, position};
+use crate::value::{Lists, Value, span};
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Source {
+    Frame,
+    File,
+}
+
+impl Schema {
+    /// A user's batch with the columns and types of the schema. Fields are matched by name and converted by value; a missing
+    /// one is null, and an unknown one refused, apart from the row numbers of pandas. The result may share its buffers.
+    pub fn conform_frame(&self, frame: &RecordBatch) -> Result<RecordBatch, RowError> {
+        let is_data = |field: &arrow_schema::Field| {
+            !is_pandas_index(field) || self.arrow().column_with_name(field.name()).is_some()
+        };
+        let fields = frame.schema_ref().fields().iter().enumerate();
+        let columns: Vec<_> = fields.filter(|(_, field)| is_data(field)).map(|(index, _)| index).collect();
+        let frame = StructArray::from(frame.project(&columns).map_err(RowError::new)?);
+        self.batch(Source::Frame.children(&self.root, &frame, None)?)
+    }
+
+    /// The indexes of the top-level columns of a data file that [`Schema::conform_file`] needs, in ascending order.
+    pub fn columns_in(&self, file: &arrow_schema::Schema) -> Vec<usize> {
+        let columns = self.root.children.iter().enumerate();
+        let stored = columns.filter(|(index, _)| !self.partition_columns.contains(index));
+        let mut found: Vec<_> =
+            stored.filter_map(|(_, column)| Source::File.find(column, file.fields())).collect();
+        found.sort_unstable();
+        found.dedup();
+        found
+    }
+
+    /// A data file's batch with the columns and types of the schema. Fields are matched by id or physical name at every
+    /// depth; one that was added later is null, one that was dropped is left out, and a type that was widened is converted.
+    /// `partition_values` are those of the file's `add`.
+    pub fn conform_file(
+        &self,
+        batch: &RecordBatch,
+        partition_values: &[(String, Option<String>)],
+    ) -> Result<RecordBatch, RowError> {
+        let file = StructArray::from(batch.clone());
+        let column = |(index, field): (usize, &Arc<Field>)| {
+            if !self.partition_columns.contains(&index) {
+                return Source::File.child(field, &file, None);
+            }
+            let found =
+                position(&field.physical_name, partition_values.iter().map(|(name, _)| name.as_str()));
+            let text = found.and_then(|found| partition_values[found].1.as_deref());
+            partition::column(field, text, file.len()).map_err(|error| error.in_field(field.name()))
+        };
+        self.batch(self.root.children.iter().enumerate().map(column).collect::<Result<_, _>>()?)
+    }
+
+    fn batch(&self, columns: Vec<ArrayRef>) -> Result<RecordBatch, RowError> {
+        RecordBatch::try_new(self.arrow().clone(), columns).map_err(RowError::new)
+    }
+}
+
+impl Source {
+    fn find(self, field: &Field, among: &Fields) -> Option<usize> {
+        let id =
+            |field: &arrow_schema::FieldRef| field.metadata().get("PARQUET:field_id")?.parse::<i64>().ok();
+        match self {
+            Self::Frame => among.iter().position(|other| other.name() == field.name()),
+            Self::File if field.id.is_some() && among.iter().any(|other| id(other).is_some()) => {
+                among.iter().position(|other| id(other) == field.id)
+            }
+            Self::File => position(&field.physical_name, among.iter().map(|other| other.name().as_str())),
+        }
+    }
+
+    /// The fields of a struct. `present` has a null where it or a struct around it is null.
+    fn children(
+        self,
+        field: &Field,
+        array: &StructArray,
+        present: Option<&NullBuffer>,
+    ) -> Result<Vec<ArrayRef>, RowError> {
+        if self == Self::Frame {
+            let mut unused: Vec<_> = field.children.iter().map(|child| child.name()).collect();
+            for name in array.column_names() {
+                let Some(index) = unused.iter().position(|unused| *unused == name) else {
+                    let is_known = field.children.iter().any(|child| child.name() == name);
+                    return Err(if is_known { repeated_field() } else { unknown_field() }.in_field(name));
+                };
+                unused.remove(index);
+            }
+        }
+        field.children.iter().map(|child| self.child(child, array, present)).collect()
+    }
+
+    fn child(
+        self,
+        field: &Arc<Field>,
+        parent: &StructArray,
+        present: Option<&NullBuffer>,
+    ) -> Result<ArrayRef, RowError> {
+        let is_needed = !field.is_nullable() && present.map_or(0, NullBuffer::null_count) < parent.len();
+        let child = match self.find(field, parent.fields()) {
+            Some(index) => self.conform(field, parent.column(index), present),
+            None if is_needed => Err(missing_field()),
+            None => Ok(new_null_array(field.arrow.data_type(), parent.len())),
+        };
+        child.map_err(|error| error.in_field(field.name()))
+    }
+
+    /// An error's row is an index of `array`.
+    fn conform(
+        self,
+        field: &Arc<Field>,
+        array: &ArrayRef,
+        parent: Option<&NullBuffer>,
+    ) -> Result<ArrayRef, RowError> {
+        let nulls = array.logical_nulls();
+        let present = NullBuffer::union(parent, nulls.as_ref());
+        if let Some(nulls) = nulls.filter(|nulls| !field.is_nullable() && nulls.null_count() > 0) {
+            let is_refused =
+                |row: &usize| nulls.is_null(*row) && parent.is_none_or(|parent| parent.is_valid(*row));
+            if let Some(row) = (0..array.len()).find(is_refused) {
+                return Err(not_nullable().in_row(row));
+            }
+        }
+        let data_type = field.arrow.data_type();
+        match (field.kind, array.data_type(), Lists::new(array)) {
+            (Kind::Struct, DataType::Struct(_), _) => {
+                let children = self.children(field, array.as_struct(), present.as_ref())?;
+                nested(data_type, None, children, present, array.len()).map_err(RowError::new)
+            }
+            (Kind::List, _, Some(lists)) | (Kind::Map, DataType::Map(..), Some(lists)) => {
+                self.lists(field, &lists, present, array.len())
+            }
+            (Kind::Timestamp | Kind::TimestampNtz, DataType::Timestamp(TimeUnit::Microsecond, zone), _)
+                if self == Self::File || zone.is_some() == (field.kind == Kind::Timestamp) =>
+            {
+                let times = array.as_primitive::<TimestampMicrosecondType>().clone();
+                Ok(Arc::new(times.with_data_type(data_type.clone())))
+            }
+            (kind, found, _) if found == data_type && is_valid_as_it_is(kind, array) => Ok(array.clone()),
+            _ => self.by_value(field, array, present.as_ref()),
+        }
+    }
+
+    /// Lists or maps. The names of their elements, keys and values don't matter: writers differ in them.
+    fn lists(
+        self,
+        field: &Field,
+        lists: &Lists<'_>,
+        present: Option<NullBuffer>,
+        len: usize,
+    ) -> Result<ArrayRef, RowError> {
+        let (offsets, items) = items(lists, present.as_ref(), len)?;
+        let columns = match field.kind {
+            Kind::Map => items.as_struct().columns(),
+            _ => std::slice::from_ref(&items),
+        };
+        let locate = |error: RowError| {
+            let Some(item) = error.row() else { return error };
+            let row = offsets.partition_point(|start| start.as_usize() <= item) - 1;
+            error.in_item(item - offsets[row].as_usize()).in_row(row)
+        };
+        let child = |(child, column): (&Arc<Field>, _)| {
+            let named =
+                |error: RowError| if field.kind == Kind::Map { error.in_field(child.name()) } else { error };
+            self.conform(child, column, None).map_err(named).map_err(locate)
+        };
+        let children = field.children.iter().zip(columns).map(child).collect::<Result<Vec<_>, _>>()?;
+        if field.kind == Kind::Map && self == Self::Frame {
+            let mut keys = Column::new(&field.children[0]);
+            keys.append(&children[0])?;
+            (0..len).try_for_each(|row| {
+                keys.check_keys(span(&offsets, row)).map_err(|error| error.in_row(row))
+            })?;
+        }
+        nested(field.arrow.data_type(), Some(offsets), children, present, len).map_err(RowError::new)
+    }
+
+    fn by_value(
+        self,
+        field: &Arc<Field>,
+        array: &dyn Array,
+        present: Option<&NullBuffer>,
+    ) -> Result<ArrayRef, RowError> {
+        let mut column = Column::new(field);
+        for row in 0..array.len() {
+            if present.is_some_and(|present| present.is_null(row)) {
+                column.push_null();
+                continue;
+            }
+            let value = Value::from_array(array, row);
+            let value = if self == Self::File { as_stored(field.kind, value) } else { value };
+            column.push(&value).map_err(|error| error.in_row(row))?;
+        }
+        column.finish().map_err(RowError::new)
+    }
+}
+
+/// Whether an array of the right type needs no check of its values. Arrow doesn't enforce the precision of decimals.
+fn is_valid_as_it_is(kind: Kind, array: &dyn Array) -> bool {
+    match kind {
+        Kind::Decimal { precision, .. } => {
+            array.as_primitive::<Decimal128Type>().validate_decimal_precision(precision).is_ok()
+        }
+        _ => !kind.is_nested(),
+    }
+}
+
+/// The items of the lists that are present, one list after the other, and where each starts.
+fn items(
+    lists: &Lists<'_>,
+    present: Option<&NullBuffer>,
+    len: usize,
+) -> Result<(OffsetBuffer<i32>, ArrayRef), RowError> {
+    let range =
+        |row| if present.is_none_or(|present| present.is_valid(row)) { (lists.range)(row) } else { 0..0 };
+    let (mut offsets, mut count, mut start, mut has_gaps) = (vec![0], 0, None, false);
+    for range in (0..len).map(range) {
+        has_gaps |= !range.is_empty() && range.start != *start.get_or_insert(range.start) + count;
+        count += range.len();
+        offsets.push(offset(count)?);
+    }
+    let items = if has_gaps {
+        let indexes = UInt64Array::from_iter_values((0..len).flat_map(range).map(|index| index as u64));
+        take(lists.items, &indexes, None).map_err(RowError::new)?
+    } else {
+        lists.items.slice(start.unwrap_or(0), count)
+    };
+    Ok((OffsetBuffer::new(offsets.into()), items))
+}
+
+/// What a value in a table's files or log stands for. There the schema alone says whether a time has a zone and whether
+/// bytes are text, and times count to the microsecond, although INT96 has room for nanoseconds.
+pub(crate) fn as_stored(kind: Kind, value: Value<'_>) -> Value<'_> {
+    match (kind, value) {
+        (
+            Kind::Timestamp | Kind::TimestampNtz,
+            Value::Timestamp { nanos } | Value::TimestampNtz { nanos },
+        ) => {
+            let nanos = nanos - nanos.rem_euclid(1000);
+            if kind == Kind::Timestamp { Value::Timestamp { nanos } } else { Value::TimestampNtz { nanos } }
+        }
+        (Kind::Binary, Value::Text(text)) => Value::Bytes(text.into_owned().into_bytes().into()),
+        (_, value) => value,
+    }
+}

@@ -1,0 +1,301 @@
+//! A parser that follows the schema and puts each value straight into its column.
+//!
+//! It goes no deeper than the schema does, and stops at the first value that doesn't fit. serde_json can't give it the
+//! digits of a number without a feature that would change every other user of that crate.
+
+use std::borrow::Cow;
+
+use base64::Engine;
+use base64::alphabet::STANDARD;
+use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+
+use crate::column::{Column, not_a_pair};
+use crate::error::RowError;
+use crate::schema::Kind;
+use crate::value::Value;
+
+const BASE64: GeneralPurpose = GeneralPurpose::new(
+    &STANDARD,
+    GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
+);
+
+pub(crate) fn without_bom(text: &[u8]) -> &[u8] {
+    text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text)
+}
+
+/// Whether a line has nothing but white space, after a byte order mark or none.
+pub fn is_blank(line: &[u8]) -> bool {
+    without_bom(line).iter().all(u8::is_ascii_whitespace)
+}
+
+/// Pushes the row in a line.
+pub(crate) fn read(line: &[u8], rows: &mut Column) -> Result<(), RowError> {
+    let text = str::from_utf8(without_bom(line))
+        .map_err(|error| RowError::new(format!("invalid UTF-8 at byte {}", error.valid_up_to() + 1)))?;
+    let mut parser = Parser { text, at: 0 };
+    if parser.peek() != Some(b'{') {
+        return Err(parser.expected("an object"));
+    }
+    parser.value(rows)?;
+    parser.peek().map_or(Ok(()), |_| Err(parser.expected("the end of the line")))
+}
+
+/// What a JSON string stands for in a column.
+#[inline]
+fn from_string(kind: Kind, text: Cow<'_, str>) -> Value<'_> {
+    match kind {
+        Kind::Binary => BASE64.decode(&*text).map_or(Value::Text(text), |bytes| Value::Bytes(bytes.into())),
+        _ => Value::Text(text),
+    }
+}
+
+/// The same for the key of a map, which is a string even if it is a number or a boolean.
+fn from_key(kind: Kind, text: Cow<'_, str>) -> Value<'_> {
+    match kind {
+        Kind::Boolean => text.parse().map_or(Value::Text(text), Value::Boolean),
+        Kind::Byte | Kind::Short | Kind::Integer | Kind::Long | Kind::Float | Kind::Double => {
+            Value::Number(text)
+        }
+        _ => from_string(kind, text),
+    }
+}
+
+struct Parser<'a> {
+    text: &'a str,
+    /// The index of the next byte.
+    at: usize,
+}
+
+impl<'a> Parser<'a> {
+    #[cold]
+    fn expected(&self, what: &str) -> RowError {
+        match self.byte() {
+            Some(_) => RowError::new(format!("invalid JSON: expected {what} at byte {}", self.at + 1)),
+            None => RowError::new(format!("invalid JSON: expected {what}, but the line ends")),
+        }
+    }
+
+    #[inline]
+    fn byte(&self) -> Option<u8> {
+        self.text.as_bytes().get(self.at).copied()
+    }
+
+    /// The next byte after white space.
+    #[inline]
+    fn peek(&mut self) -> Option<u8> {
+        while let Some(b' ' | b'\t' | b'\r' | b'\n') = self.byte() {
+            self.at += 1;
+        }
+        self.byte()
+    }
+
+    /// Takes `byte` if it is the next after white space.
+    #[inline]
+    fn take(&mut self, byte: u8) -> bool {
+        let is_next = self.peek() == Some(byte);
+        self.at += usize::from(is_next);
+        is_next
+    }
+
+    fn take_text(&mut self, text: &str) -> bool {
+        let is_next = self.text.as_bytes()[self.at..].starts_with(text.as_bytes());
+        self.at += if is_next { text.len() } else { 0 };
+        is_next
+    }
+
+    fn value(&mut self, column: &mut Column) -> Result<(), RowError> {
+        let kind = column.field.kind;
+        let value = match self.peek() {
+            Some(b'"') => from_string(kind, self.string()?),
+            Some(b'{') => return self.object(column),
+            Some(b'[') => return self.array(column),
+            Some(b'0'..=b'9') => self.number()?,
+            _ if self.take_text("null") => Value::Null,
+            _ if self.take_text("true") => Value::Boolean(true),
+            _ if self.take_text("false") => Value::Boolean(false),
+            // Python's `json` writes these.
+            _ if self.take_text("NaN") => Value::Double(f64::NAN),
+            _ if self.take_text("Infinity") => Value::Double(f64::INFINITY),
+            _ if self.take_text("-Infinity") => Value::Double(f64::NEG_INFINITY),
+            Some(b'-') => self.number()?,
+            _ => return Err(self.expected("a value")),
+        };
+        column.push(&value)
+    }
+
+    /// Reads from an opening bracket to `end`, with `item` for each of the items in between.
+    #[inline]
+    fn items(
+        &mut self,
+        end: u8,
+        mut item: impl FnMut(&mut Self) -> Result<(), RowError>,
+    ) -> Result<(), RowError> {
+        self.at += 1;
+        if self.take(end) {
+            return Ok(());
+        }
+        item(self)?;
+        while self.take(b',') {
+            item(self)?;
+        }
+        if self.take(end) { Ok(()) } else { Err(self.expected(&format!("`,` or `{}`", char::from(end)))) }
+    }
+
+    fn object(&mut self, column: &mut Column) -> Result<(), RowError> {
+        let mut next_field = 0;
+        match column.field.kind {
+            Kind::Struct => self.items(b'}', |parser| {
+                let name = parser.name()?;
+                next_field = column.push_field(&name, next_field, |field| parser.value(field))? + 1;
+                Ok(())
+            })?,
+            Kind::Map => self.items(b'}', |parser| {
+                let key = from_key(column.children[0].field.kind, parser.name()?);
+                column.push_entry(&key, |value| parser.value(value))
+            })?,
+            _ => return Err(column.refuse("an object")),
+        }
+        column.close()
+    }
+
+    fn array(&mut self, column: &mut Column) -> Result<(), RowError> {
+        if !matches!(column.field.kind, Kind::List | Kind::Map) {
+            return Err(column.refuse("a list"));
+        }
+        let mut index = 0;
+        self.items(b']', |parser| {
+            let item = match &mut column.children[..] {
+                [key, value] => parser.pair(key, value),
+                element => parser.value(&mut element[0]),
+            };
+            index += 1;
+            item.map_err(|error| error.in_item(index - 1))
+        })?;
+        column.close()
+    }
+
+    fn pair(&mut self, key: &mut Column, value: &mut Column) -> Result<(), RowError> {
+        for (before, column) in [(b'[', key), (b',', value)] {
+            if !self.take(before) {
+                return Err(not_a_pair());
+            }
+            self.value(column).map_err(|error| error.in_field(column.field.name()))?;
+        }
+        if self.take(b']') { Ok(()) } else { Err(not_a_pair()) }
+    }
+
+    /// A name and its colon.
+    #[inline]
+    fn name(&mut self) -> Result<Cow<'a, str>, RowError> {
+        if self.peek() != Some(b'"') {
+            return Err(self.expected("a name in double quotes"));
+        }
+        let name = self.string()?;
+        if self.take(b':') { Ok(name) } else { Err(self.expected("`:`")) }
+    }
+
+    #[inline]
+    fn string(&mut self) -> Result<Cow<'a, str>, RowError> {
+        self.at += 1;
+        let mut text = Cow::Borrowed(self.unescaped());
+        while self.byte() != Some(b'"') {
+            let text = text.to_mut();
+            text.push(self.escaped()?);
+            text.push_str(self.unescaped());
+        }
+        self.at += 1;
+        Ok(text)
+    }
+
+    /// The text up to a quote, a backslash or a control character. Looks at eight bytes at a time.
+    #[inline]
+    fn unescaped(&mut self) -> &'a str {
+        const ONES: u64 = u64::MAX / 255;
+        let start = self.at;
+        while let Some(chunk) = self.text.as_bytes()[self.at..].first_chunk() {
+            let word = u64::from_le_bytes(*chunk);
+            // The first byte below `limit` is the first whose high bit is set in the result.
+            let below = |word: u64, limit: u64| word.wrapping_sub(ONES * limit) & !word & (ONES << 7);
+            let equal = |byte: u8| below(word ^ (ONES * u64::from(byte)), 1);
+            let found = below(word, 0x20) | equal(b'"') | equal(b'\\');
+            self.at += found.trailing_zeros() as usize / 8;
+            if found != 0 {
+                return &self.text[start..self.at];
+            }
+        }
+        while self.byte().is_some_and(|byte| !matches!(byte, ..0x20 | b'"' | b'\\')) {
+            self.at += 1;
+        }
+        &self.text[start..self.at]
+    }
+
+    fn escaped(&mut self) -> Result<char, RowError> {
+        if !self.take_text("\\") {
+            return Err(self.expected("a closing quote"));
+        }
+        let char = match self.byte() {
+            Some(byte @ (b'"' | b'\\' | b'/')) => byte.into(),
+            Some(b'b') => '\u{8}',
+            Some(b'f') => '\u{c}',
+            Some(b'n') => '\n',
+            Some(b'r') => '\r',
+            Some(b't') => '\t',
+            Some(b'u') => return self.code_point(),
+            _ => return Err(self.expected("an escape such as \\n or \\\\")),
+        };
+        self.at += 1;
+        Ok(char)
+    }
+
+    /// From the `u` of `\u00e4`, or of the first of two surrogates.
+    fn code_point(&mut self) -> Result<char, RowError> {
+        self.at += 1;
+        let first = self.code_unit()?;
+        let second =
+            if (0xD800..0xDC00).contains(&first) && self.take_text("\\u") { self.code_unit()? } else { 0 };
+        let char = char::decode_utf16([first, second]).next().and_then(Result::ok);
+        char.ok_or_else(|| {
+            RowError::new(format!("\\u{first:04x} is half of a surrogate pair, which UTF-8 can't store"))
+        })
+    }
+
+    fn code_unit(&mut self) -> Result<u16, RowError> {
+        let digits = self.text.get(self.at..self.at + 4).filter(|digits| !digits.starts_with('+'));
+        let unit = digits.and_then(|digits| u16::from_str_radix(digits, 16).ok());
+        let unit = unit.ok_or_else(|| self.expected("four hexadecimal digits"))?;
+        self.at += 4;
+        Ok(unit)
+    }
+
+    #[inline]
+    fn number(&mut self) -> Result<Value<'a>, RowError> {
+        let start = self.at;
+        let is_negative = self.take_text("-");
+        let whole = if self.take_text("0") { 0 } else { self.digits()? };
+        let whole_end = self.at;
+        if self.take_text(".") {
+            self.digits()?;
+        }
+        if let Some(b'e' | b'E') = self.byte() {
+            self.at += 1;
+            self.at += usize::from(matches!(self.byte(), Some(b'+' | b'-')));
+            self.digits()?;
+        }
+        // 19 digits fit 64 bits. In a float, -0 keeps its sign.
+        if self.at > whole_end || self.at - start > 19 || is_negative && whole == 0 {
+            return Ok(Value::Number(self.text[start..self.at].into()));
+        }
+        Ok(Value::Integer(if is_negative { -i128::from(whole) } else { whole.into() }))
+    }
+
+    /// At least one digit. Their value wraps around.
+    #[inline]
+    fn digits(&mut self) -> Result<u64, RowError> {
+        let (start, mut value) = (self.at, 0u64);
+        while let Some(digit @ b'0'..=b'9') = self.byte() {
+            value = value.wrapping_mul(10).wrapping_add((digit - b'0').into());
+            self.at += 1;
+        }
+        if self.at > start { Ok(value) } else { Err(self.expected("a digit")) }
+    }
+}

@@ -1,0 +1,109 @@
+//! Values as JSON. Writing to a `Vec` can't fail, so those results are ignored.
+
+use std::borrow::Cow;
+
+use arrow_array::cast::AsArray;
+use arrow_array::{Array, RecordBatch, StringArray};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+
+use crate::time;
+use crate::value::Value;
+
+/// Appends a row of a built or conformed batch as one line of JSON, without a newline. Panics unless the batch has that row.
+///
+/// | type | spelling |
+/// |---|---|
+/// | integers, `decimal` | a number with all its digits: `12.50` |
+/// | `float`, `double` | the shortest number that reads back the same, or `"NaN"`, `"Infinity"`, `"-Infinity"` |
+/// | `binary` | base64 |
+/// | `date` | `"2026-01-31"`; years outside 0 to 9999 have a sign |
+/// | `timestamp`, `timestamp_ntz` | `"2026-01-31T12:00:00.250Z"`; the same without `Z` |
+/// | `map` | an object, with the keys in quotes; `[[key, value], ...]` if the keys are structs, lists or maps |
+pub fn write_json(batch: &RecordBatch, row: usize, out: &mut Vec<u8>) {
+    Value::from_row(batch, row).write_json(out);
+}
+
+/// The values of a key column as text: strings as they are, others as JSON spells them, without quotes.
+// Subscriptions keep positions by the hash of this text, so it must never change.
+pub fn keys(column: &dyn Array) -> StringArray {
+    let key =
+        |index| Some(Value::from_array(column, index)).filter(|key| *key != Value::Null).map(Value::into_key);
+    column.as_string_opt().cloned().unwrap_or_else(|| (0..column.len()).map(key).collect())
+}
+
+impl<'a> Value<'a> {
+    /// Appends it as JSON, spelled as by [`write_json`].
+    pub fn write_json(&self, out: &mut Vec<u8>) {
+        match self {
+            Self::Null => out.extend(b"null"),
+            Self::Boolean(boolean) => drop(serde_json::to_writer(out, boolean)),
+            Self::Integer(integer) => drop(serde_json::to_writer(out, integer)),
+            Self::Float(float) if float.is_finite() => drop(serde_json::to_writer(out, float)),
+            Self::Float(float) => Self::Double((*float).into()).write_json(out),
+            Self::Double(double) if double.is_finite() => drop(serde_json::to_writer(out, double)),
+            Self::Double(double) if double.is_nan() => write_string("NaN", out),
+            Self::Double(double) => write_string(if *double > 0.0 { "Infinity" } else { "-Infinity" }, out),
+            Self::Number(number) => out.extend(number.as_bytes()),
+            Self::Text(text) | Self::Unsupported(text) => write_string(text, out),
+            Self::Bytes(bytes) => quoted(out, |out| out.extend(STANDARD.encode(bytes).as_bytes())),
+            Self::Date { days } => quoted(out, |out| time::write_date((*days).into(), out)),
+            Self::TimestampNtz { nanos } => quoted(out, |out| time::write_time(*nanos, out)),
+            Self::Timestamp { nanos } => quoted(out, |out| {
+                time::write_time(*nanos, out);
+                out.push(b'Z');
+            }),
+            Self::List(items) => joined(b"[]", items, out, Self::write_json),
+            Self::Struct(fields) => joined(b"{}", fields, out, |(name, value), out| member(name, value, out)),
+            Self::Map(entries) if entries.iter().any(|(key, _)| key.is_nested()) => {
+                joined(b"[]", entries, out, |(key, value), out| {
+                    joined(b"[]", [key, value], out, Self::write_json)
+                });
+            }
+            Self::Map(entries) => {
+                joined(b"{}", entries, out, |(key, value), out| member(&key.clone().into_key(), value, out));
+            }
+        }
+    }
+
+    fn into_key(self) -> Cow<'a, str> {
+        if let Self::Text(text) = self {
+            return text;
+        }
+        let mut json = Vec::new();
+        self.write_json(&mut json);
+        String::from_utf8_lossy(&json).trim_matches('"').to_owned().into()
+    }
+}
+
+fn write_string(text: &str, out: &mut Vec<u8>) {
+    let _ = serde_json::to_writer(out, text);
+}
+
+fn quoted(out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
+    out.push(b'"');
+    write(out);
+    out.push(b'"');
+}
+
+fn member(name: &str, value: &Value<'_>, out: &mut Vec<u8>) {
+    write_string(name, out);
+    out.push(b':');
+    value.write_json(out);
+}
+
+fn joined<T>(
+    brackets: &[u8; 2],
+    items: impl IntoIterator<Item = T>,
+    out: &mut Vec<u8>,
+    write: impl Fn(T, &mut Vec<u8>),
+) {
+    out.push(brackets[0]);
+    for (index, item) in items.into_iter().enumerate() {
+        if index > 0 {
+            out.push(b',');
+        }
+        write(item, out);
+    }
+    out.push(brackets[1]);
+}

@@ -1,0 +1,98 @@
+//! Numbers as the integers, decimals and floats of a column. `None` means that one doesn't fit.
+
+use std::str::FromStr;
+
+use crate::value::Value;
+
+/// The number times 10^`scale`, if that is whole.
+#[inline]
+pub(crate) fn scaled(value: &Value<'_>, scale: u8) -> Option<i128> {
+    match value {
+        Value::Integer(integer) if scale == 0 => Some(*integer),
+        Value::Integer(integer) => integer.checked_mul(10i128.checked_pow(scale.into())?),
+        Value::Number(text) => parse_scaled(text, scale),
+        Value::Double(double) if double.fract() == 0.0 && double.abs() <= u64::MAX as f64 => {
+            scaled(&Value::Integer(*double as i128), scale)
+        }
+        Value::Float(float) if float.fract() == 0.0 => scaled(&Value::Double((*float).into()), scale),
+        // By its shortest digits: whoever writes 19.99 doesn't mean 19.98999999999999843...
+        Value::Double(double) => parse_scaled(&format!("{double:e}"), scale),
+        Value::Float(float) => parse_scaled(&format!("{float:e}"), scale),
+        _ => None,
+    }
+}
+
+/// The same for a number in decimal digits, with or without a point and an exponent.
+pub(crate) fn parse_scaled(text: &str, scale: u8) -> Option<i128> {
+    let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
+    let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
+    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    if whole.is_empty() && fraction.is_empty() {
+        return None;
+    }
+    // Zeros are multiplied in only before another digit, so that any number of them may follow the last.
+    let (mut digits, mut zeros) = (0u128, 0u32);
+    for digit in whole.bytes().chain(fraction.bytes()) {
+        match digit {
+            b'0' => zeros = zeros.saturating_add(u32::from(digits != 0)),
+            b'1'..=b'9' => {
+                let shifted = digits.checked_mul(10u128.checked_pow(zeros)?)?.checked_mul(10)?;
+                (digits, zeros) = (shifted.checked_add((digit - b'0').into())?, 0);
+            }
+            _ => return None,
+        }
+    }
+    let exponent = i64::from(exponent.parse::<i32>().ok()?);
+    let shift = exponent + i64::from(scale) + i64::from(zeros) - fraction.len() as i64;
+    let factor = if digits == 0 { 0 } else { 10u128.checked_pow(shift.try_into().ok()?)? };
+    let magnitude = i128::try_from(digits.checked_mul(factor)?).ok()?;
+    Some(if text.starts_with('-') { -magnitude } else { magnitude })
+}
+
+/// The digits of a decimal as a number, with `scale` of them after the point.
+pub(crate) fn decimal_text(digits: impl ToString, scale: i8) -> String {
+    let mut text = digits.to_string();
+    let Ok(scale @ 1..) = usize::try_from(scale) else {
+        return if scale == 0 { text } else { format!("{text}e{}", scale.unsigned_abs()) };
+    };
+    let sign = usize::from(text.starts_with('-'));
+    while text.len() - sign <= scale {
+        text.insert(sign, '0');
+    }
+    text.insert(text.len() - scale, '.');
+    text
+}
+
+#[inline]
+pub(crate) fn double(value: &Value<'_>) -> Option<f64> {
+    match value {
+        Value::Double(double) => Some(*double),
+        Value::Float(float) => Some((*float).into()),
+        Value::Integer(integer) => Some(*integer as f64),
+        Value::Number(text) => parse_float(text),
+        Value::Text(text) if matches!(&**text, "NaN" | "Infinity" | "-Infinity") => text.parse().ok(),
+        _ => None,
+    }
+}
+
+#[inline]
+pub(crate) fn float(value: &Value<'_>) -> Option<f32> {
+    match value {
+        // Not by way of a double, which would round twice.
+        Value::Integer(integer) => Some(*integer as f32),
+        Value::Number(text) => parse_float(text),
+        _ => {
+            let double = double(value)?;
+            let float = double as f32;
+            (float.is_finite() == double.is_finite() && (float == 0.0) == (double == 0.0)).then_some(float)
+        }
+    }
+}
+
+/// The nearest float, unless the number is so large or small that this is an infinity or zero.
+fn parse_float<F: FromStr + Into<f64> + Copy>(text: &str) -> Option<F> {
+    let float = text.parse::<F>().ok()?;
+    let mut mantissa = text.bytes().take_while(|byte| !matches!(byte, b'e' | b'E'));
+    let is_extreme = float.into() == 0.0 || float.into().is_infinite();
+    (!is_extreme || !mantissa.any(|byte| matches!(byte, b'1'..=b'9'))).then_some(float)
+}

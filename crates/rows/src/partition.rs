@@ -1,0 +1,48 @@
+//! The columns that a table is partitioned by (Delta protocol, "Partition Value Serialization").
+
+use std::sync::Arc;
+
+use arrow_array::{ArrayRef, UInt32Array, new_null_array};
+use arrow_select::take::take;
+
+use crate::column::Column;
+use crate::conform::as_stored;
+use crate::error::RowError;
+use crate::schema::{Field, Kind};
+use crate::time;
+use crate::value::Value;
+
+/// A column with the same value in all rows.
+pub(crate) fn column(field: &Arc<Field>, text: Option<&str>, rows: usize) -> Result<ArrayRef, RowError> {
+    // The protocol makes the empty string null, in any type.
+    let Some(text) = text.filter(|text| !text.is_empty()) else {
+        return Ok(new_null_array(field.arrow.data_type(), rows));
+    };
+    let mut column = Column::new(field);
+    column.push(&as_stored(field.kind, parse(field.kind, text)))?;
+    let value = column.finish().map_err(RowError::new)?;
+    take(&value, &UInt32Array::from(vec![0; rows]), None).map_err(RowError::new)
+}
+
+fn parse(kind: Kind, text: &str) -> Value<'_> {
+    let parsed = match kind {
+        Kind::String => None,
+        Kind::Boolean => text.to_ascii_lowercase().parse().ok().map(Value::Boolean),
+        Kind::Binary => escaped_bytes(text).map(|bytes| Value::Bytes(bytes.into())),
+        // The log doesn't have the writer's zone, so a `timestamp` without one counts as UTC.
+        Kind::Date | Kind::Timestamp | Kind::TimestampNtz => time::parse(text),
+        _ => Some(Value::Number(text.into())),
+    };
+    parsed.unwrap_or(Value::Text(text.into()))
+}
+
+/// delta-rs spells each byte as the six characters `\u00XX`. Any other text stands for its UTF-8, as Spark writes it.
+fn escaped_bytes(text: &str) -> Option<Vec<u8>> {
+    let byte = |escape: &[u8]| match escape {
+        [b'\\', b'u', b'0', b'0', high, low] => {
+            Some((char::from(*high).to_digit(16)? * 16 + char::from(*low).to_digit(16)?) as u8)
+        }
+        _ => None,
+    };
+    text.as_bytes().chunks(6).map(byte).collect()
+}

@@ -1,0 +1,251 @@
+//! A table's columns and their types.
+
+mod arrow;
+mod delta;
+
+use std::fmt::{self, Display};
+use std::sync::Arc;
+
+use arrow_schema::{FieldRef, SchemaRef};
+use serde_json::{Map, Value as Json};
+
+pub(crate) use self::arrow::is_pandas_index;
+use self::delta::Purpose;
+use crate::error::SchemaError;
+
+/// How many structs, lists and maps may lie within each other in a column. A map takes two levels in Arrow, whose C++
+/// library imports at most 64.
+pub const MAX_DEPTH: usize = 24;
+
+/// How data files identify a table's columns (Delta protocol, "Column Mapping").
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ColumnMapping {
+    /// By the names in the schema.
+    None,
+    /// By physical names.
+    Name,
+    /// By Parquet's field ids, or by physical names in a file that has none.
+    Id,
+}
+
+/// A type of Delta, without the types within it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Void,
+    Boolean,
+    Byte,
+    Short,
+    Integer,
+    Long,
+    Float,
+    Double,
+    Decimal { precision: u8, scale: u8 },
+    String,
+    Binary,
+    Date,
+    Timestamp,
+    TimestampNtz,
+    Struct,
+    List,
+    Map,
+}
+
+impl Kind {
+    const NAMES: [(Self, &str); 16] = [
+        (Self::Void, "void"),
+        (Self::Boolean, "boolean"),
+        (Self::Byte, "byte"),
+        (Self::Short, "short"),
+        (Self::Integer, "integer"),
+        (Self::Long, "long"),
+        (Self::Float, "float"),
+        (Self::Double, "double"),
+        (Self::String, "string"),
+        (Self::Binary, "binary"),
+        (Self::Date, "date"),
+        (Self::Timestamp, "timestamp"),
+        (Self::TimestampNtz, "timestamp_ntz"),
+        (Self::Struct, "struct"),
+        (Self::List, "array"),
+        (Self::Map, "map"),
+    ];
+
+    fn from_name(name: &str) -> Option<Self> {
+        let Some(digits) = name.strip_prefix("decimal(") else {
+            return Self::NAMES.iter().find(|(_, known)| *known == name).map(|(kind, _)| *kind);
+        };
+        let (precision, scale) = digits.strip_suffix(')')?.split_once(',')?;
+        let (precision, scale) = (precision.trim().parse().ok()?, scale.trim().parse().ok()?);
+        ((1..=38).contains(&precision) && scale <= precision).then_some(Self::Decimal { precision, scale })
+    }
+
+    pub(crate) fn is_nested(self) -> bool {
+        matches!(self, Self::Struct | Self::List | Self::Map)
+    }
+}
+
+impl Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Decimal { precision, scale } => write!(f, "decimal({precision},{scale})"),
+            _ => f.write_str(Self::NAMES.iter().find(|(kind, _)| kind == self).map_or("", |(_, name)| name)),
+        }
+    }
+}
+
+/// A column, a field of a struct, the element of a list, or the key or value of a map.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Field {
+    /// With its name, and whether it is nullable.
+    pub arrow: FieldRef,
+    pub kind: Kind,
+    /// The fields of a struct, the element of a list, or the key and the value of a map.
+    pub children: Vec<Arc<Field>>,
+    /// Its name in data files and partition values.
+    pub physical_name: String,
+    /// Parquet's field id, which goes before the name.
+    pub id: Option<i64>,
+    /// Comments and the like, which a new table keeps.
+    metadata: Map<String, Json>,
+}
+
+impl Field {
+    fn new(name: &str, kind: Kind, is_nullable: bool, children: Vec<Arc<Field>>) -> Self {
+        let arrow = Arc::new(arrow_schema::Field::new(name, arrow::data_type(kind, &children), is_nullable));
+        Self { arrow, kind, children, physical_name: name.to_owned(), id: None, metadata: Map::new() }
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        self.arrow.name()
+    }
+
+    pub(crate) fn is_nullable(&self) -> bool {
+        self.arrow.is_nullable()
+    }
+
+    /// The fields within it at any depth, each before its children, with their paths.
+    fn descendants(&self, path: &str) -> Vec<(String, &Field)> {
+        let mut all = Vec::new();
+        for child in &self.children {
+            let path = join(path, child.name());
+            let within = child.descendants(&path);
+            all.push((path, &**child));
+            all.extend(within);
+        }
+        all
+    }
+}
+
+fn join(path: &str, name: &str) -> String {
+    if path.is_empty() { name.to_owned() } else { format!("{path}.{name}") }
+}
+
+/// The columns of a table. Cloning it is cheap.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Schema {
+    /// A struct of the columns.
+    pub(crate) root: Arc<Field>,
+    /// The indexes of the columns whose values are in the log and not in the data files.
+    pub(crate) partition_columns: Arc<[usize]>,
+    arrow: SchemaRef,
+}
+
+impl Schema {
+    /// A schema to write rows with, from Delta's JSON form: a user's file or a table's `schemaString`. Refuses what a writer
+    /// would have to compute or check, such as generated columns and invariants.
+    pub fn from_json(json: impl AsRef<[u8]>) -> Result<Self, SchemaError> {
+        Self::new(&delta::parse(json.as_ref())?, Purpose::Write, &[])
+    }
+
+    /// A schema to write rows with. A type that Delta lacks becomes one that holds its values: `uint32` and `uint64` become
+    /// `long`, a dictionary the type of its values, any unit of time microseconds. The row numbers that pandas adds as
+    /// `__index_level_0__` are left out.
+    pub fn from_arrow(schema: &arrow_schema::Schema) -> Result<Self, SchemaError> {
+        Self::new(&arrow::to_delta(schema)?, Purpose::Write, &[])
+    }
+
+    /// The schema to read a table's files with. All fields are nullable, since not every writer enforces `NOT NULL`.
+    pub fn for_reading(
+        schema_string: &str,
+        mapping: ColumnMapping,
+        partition_columns: &[String],
+    ) -> Result<Self, SchemaError> {
+        Self::new(&delta::parse(schema_string.as_bytes())?, Purpose::Read(mapping), partition_columns)
+    }
+
+    fn new(json: &Json, purpose: Purpose, partition_columns: &[String]) -> Result<Self, SchemaError> {
+        let root = delta::root(json, purpose)?;
+        let index = |name: &String| {
+            position(name, root.children.iter().map(|column| column.name()))
+                .filter(|index| !root.children[*index].kind.is_nested())
+                .ok_or_else(|| SchemaError::column(name, "partitions the table, but is missing or nested"))
+        };
+        let partition_columns = partition_columns.iter().map(index).collect::<Result<_, _>>()?;
+        let arrow = Arc::new(arrow_schema::Schema::new(arrow::fields(&root.children)));
+        Ok(Self { root: Arc::new(root), partition_columns, arrow })
+    }
+
+    /// Delta's JSON form, for the `schemaString` of a new table without column mapping.
+    pub fn to_json(&self) -> String {
+        delta::type_json(&self.root).to_string()
+    }
+
+    /// The schema of the batches that are built with it or conformed to it.
+    pub fn arrow(&self) -> &SchemaRef {
+        &self.arrow
+    }
+
+    /// Whether a table with it needs the feature `timestampNtz`.
+    pub fn has_timestamp_ntz(&self) -> bool {
+        self.root.descendants("").iter().any(|(_, field)| field.kind == Kind::TimestampNtz)
+    }
+
+    /// The indexes of the Parquet leaf columns that must be written without statistics: the floating-point ones. Parquet's
+    /// bounds ignore NaN, which DuckDB and Spark sort above all numbers, so they would skip rows that match.
+    pub fn leaves_without_footer_statistics(&self) -> Vec<usize> {
+        let kinds = self.root.descendants("").into_iter().map(|(_, field)| field.kind);
+        let leaves = kinds.filter(|kind| !kind.is_nested()).enumerate();
+        leaves
+            .filter(|(_, kind)| matches!(kind, Kind::Float | Kind::Double))
+            .map(|(index, _)| index)
+            .collect()
+    }
+
+    /// Checks that a table may be created with it: one that Spark can read, and that no reader takes for a table of bytes.
+    pub fn check_new_table(&self) -> Result<(), SchemaError> {
+        if let Some(data) =
+            self.root.children.iter().find(|column| column.name().eq_ignore_ascii_case("data"))
+        {
+            return Err(SchemaError::column(data.name(), "would make this a table of bytes; rename it"));
+        }
+        for (path, field) in self.root.descendants("") {
+            if let Some(char) = field.name().chars().find(|char| " ,;{}()=\n\t".contains(*char)) {
+                let problem = format!("has {char:?} in its name, which Spark refuses; rename it");
+                return Err(SchemaError::column(&path, problem));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that a column can be the key of the messages, and returns its index.
+    pub fn check_key(&self, column: &str) -> Result<usize, SchemaError> {
+        let columns = &self.root.children;
+        match columns.iter().position(|field| field.name() == column) {
+            None => Err(SchemaError::column(column, "can't be the key: there is no such column")),
+            Some(index) if columns[index].kind.is_nested() => Err(SchemaError::column(
+                column,
+                format!("can't be the key: its type is {}", columns[index].kind),
+            )),
+            Some(index) => Ok(index),
+        }
+    }
+}
+
+/// Finds a name in any letter case, as Spark does. An exact match goes first.
+pub(crate) fn position<'a>(name: &str, mut names: impl Iterator<Item = &'a str> + Clone) -> Option<usize> {
+    let lower = |name: &str| name.to_lowercase();
+    names
+        .clone()
+        .position(|other| other == name)
+        .or_else(|| names.position(|other| lower(other) == lower(name)))
+}

@@ -1,0 +1,165 @@
+//! Delta's JSON form of a schema (Delta protocol, "Schema Serialization Format").
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use serde_json::{Value as Json, json};
+
+use super::{ColumnMapping, Field, Kind, MAX_DEPTH, join};
+use crate::error::{SchemaError, excerpt};
+use crate::json::without_bom;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Write,
+    Read(ColumnMapping),
+}
+
+/// How the keys of a field's metadata start that ask a writer to compute or check something.
+const DUTIES: [(&str, &str); 5] = [
+    ("delta.invariants", "an invariant"),
+    ("delta.generationExpression", "generated values"),
+    ("delta.identity.", "identity values"),
+    ("CURRENT_DEFAULT", "a default value"),
+    ("__CHAR_VARCHAR_TYPE_STRING", "a maximum length"),
+];
+
+pub(super) fn parse(json: &[u8]) -> Result<Json, SchemaError> {
+    serde_json::from_slice(without_bom(json))
+        .map_err(|error| SchemaError(format!("the schema can't be read as JSON in UTF-8: {error}")))
+}
+
+pub(super) fn root(json: &Json, purpose: Purpose) -> Result<Field, SchemaError> {
+    if json["type"] != "struct" || json["fields"].as_array().is_none_or(Vec::is_empty) {
+        let example = r#"{"type":"struct","fields":[{"name":"id","type":"long","nullable":true}]}"#;
+        return Err(SchemaError(format!(
+            "the schema must have at least one column, in Delta's form: {example}"
+        )));
+    }
+    Ok(Field::new("", Kind::Struct, false, Place { purpose, path: String::new(), depth: 0 }.fields(json)?))
+}
+
+pub(super) fn too_deep(path: &str) -> SchemaError {
+    SchemaError::column(path, format!("is nested more than {MAX_DEPTH} levels deep"))
+}
+
+/// Where in a schema a type is read.
+struct Place {
+    purpose: Purpose,
+    path: String,
+    /// How many structs, lists and maps are around it.
+    depth: usize,
+}
+
+impl Place {
+    fn child(&self, name: &str) -> Self {
+        let depth = self.depth + usize::from(!self.path.is_empty());
+        Self { purpose: self.purpose, path: join(&self.path, name), depth }
+    }
+
+    fn refuse<T>(&self, problem: impl std::fmt::Display) -> Result<T, SchemaError> {
+        Err(SchemaError::column(&self.path, problem))
+    }
+
+    /// The child with this name and type.
+    fn field(&self, name: &str, json: &Json, nullable: &Json) -> Result<Field, SchemaError> {
+        let place = self.child(name);
+        let is_nullable = match nullable {
+            Json::Null => true,
+            Json::Bool(nullable) => *nullable || self.purpose != Purpose::Write,
+            _ => return place.refuse("must say true or false for whether it may be null"),
+        };
+        let (kind, children) = place.data_type(json)?;
+        Ok(Field::new(name, kind, is_nullable, children))
+    }
+
+    fn data_type(&self, json: &Json) -> Result<(Kind, Vec<Arc<Field>>), SchemaError> {
+        let Some(name) = json.as_str().or(json["type"].as_str()) else { return self.refuse("has no type") };
+        let kind = Kind::from_name(name).filter(|kind| *kind != Kind::Void || self.purpose != Purpose::Write);
+        let Some(kind) = kind else {
+            return self.refuse(format!("has the type `{}`, which s3mq doesn't support", excerpt(name)));
+        };
+        if kind.is_nested() && self.depth == MAX_DEPTH {
+            return Err(too_deep(&self.path));
+        }
+        let children = match kind {
+            Kind::Struct => self.fields(json)?,
+            Kind::List => vec![self.field("element", &json["elementType"], &json["containsNull"])?.into()],
+            Kind::Map => {
+                let (kind, children) = self.child("key").data_type(&json["keyType"])?;
+                let value = self.field("value", &json["valueType"], &json["valueContainsNull"])?;
+                vec![Field::new("key", kind, false, children).into(), value.into()]
+            }
+            _ => Vec::new(),
+        };
+        Ok((kind, children))
+    }
+
+    fn fields(&self, json: &Json) -> Result<Vec<Arc<Field>>, SchemaError> {
+        let fields = json["fields"].as_array().map_or(&[][..], Vec::as_slice);
+        if fields.is_empty() && self.purpose == Purpose::Write {
+            return self.refuse("is a struct without fields, which Parquet can't store");
+        }
+        let mut names = HashSet::new();
+        let field = |(index, json): (usize, &Json)| {
+            let Some(name) = json["name"].as_str().filter(|name| !name.is_empty()) else {
+                return self.child(&format!("#{}", index + 1)).refuse("has no name");
+            };
+            if !names.insert(name.to_lowercase()) {
+                return self.child(name).refuse("is there twice; Delta ignores the letter case of names");
+            }
+            let field = self.field(name, &json["type"], &json["nullable"])?;
+            self.child(name).with_metadata(field, &json["metadata"]).map(Arc::new)
+        };
+        fields.iter().enumerate().map(field).collect()
+    }
+
+    fn with_metadata(&self, mut field: Field, metadata: &Json) -> Result<Field, SchemaError> {
+        match self.purpose {
+            Purpose::Read(ColumnMapping::None) => {}
+            Purpose::Read(mapping) => {
+                let id = metadata["delta.columnMapping.id"].as_i64().filter(|_| mapping == ColumnMapping::Id);
+                match metadata["delta.columnMapping.physicalName"].as_str() {
+                    Some(name) if id.is_some() || mapping == ColumnMapping::Name => {
+                        (field.physical_name, field.id) = (name.to_owned(), id);
+                    }
+                    _ => return self.refuse("has no mapping, although the table maps its columns"),
+                }
+            }
+            Purpose::Write => {
+                for (key, value) in metadata.as_object().into_iter().flatten() {
+                    if let Some((_, duty)) = DUTIES.iter().find(|(start, _)| key.starts_with(start)) {
+                        return self.refuse(format!("has {duty} ({key}), which s3mq can't write"));
+                    }
+                    // These describe the table that the schema was copied from.
+                    if !key.starts_with("delta.") && !key.starts_with("parquet.") {
+                        field.metadata.insert(key.clone(), value.clone());
+                    }
+                }
+            }
+        }
+        Ok(field)
+    }
+}
+
+pub(super) fn type_json(field: &Field) -> Json {
+    match (field.kind, &field.children[..]) {
+        (Kind::Struct, fields) => {
+            let json = |field: &Arc<Field>| {
+                let (name, nullable) = (field.name(), field.is_nullable());
+                json!({"name": name, "type": type_json(field), "nullable": nullable, "metadata": field.metadata})
+            };
+            json!({"type": "struct", "fields": fields.iter().map(json).collect::<Vec<_>>()})
+        }
+        (_, [element]) => {
+            json!({"type": "array", "elementType": type_json(element), "containsNull": element.is_nullable()})
+        }
+        (_, [key, value]) => json!({
+            "type": "map",
+            "keyType": type_json(key),
+            "valueType": type_json(value),
+            "valueContainsNull": value.is_nullable(),
+        }),
+        (kind, _) => kind.to_string().into(),
+    }
+}

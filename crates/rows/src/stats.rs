@@ -1,0 +1,242 @@
+//! The statistics of a data file, by which readers skip it (Delta protocol, "Per-file Statistics").
+//!
+//! A wrong bound hides rows, and a missing one only costs time. So a column has both bounds or none, and none unless every
+//! reader orders and parses them as we do. Booleans and bytes have only a null count; lists and maps have nothing.
+
+use std::slice;
+use std::sync::Arc;
+
+use arrow_array::cast::AsArray;
+use arrow_array::types::*;
+use arrow_array::{Array, ArrayAccessor, ArrayRef, RecordBatch};
+use arrow_buffer::NullBuffer;
+
+use crate::number::decimal_text;
+use crate::schema::{Field, Kind, Schema};
+use crate::time::{NANOS_PER_DAY, civil_from_days};
+use crate::value::Value;
+
+/// How many columns have statistics, counting each field of a struct. This is Delta's default too.
+const MAX_COLUMNS: usize = 32;
+/// How many characters of a string a bound has.
+const MAX_CHARS: usize = 32;
+
+/// The number of rows, and the bounds and null counts of the first 32 columns, counting each field of a struct.
+#[derive(Clone, Debug)]
+pub struct Stats {
+    schema: Schema,
+    rows: u64,
+    /// In the schema's order, depth first.
+    columns: Vec<ColumnStats>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct ColumnStats {
+    /// Includes the rows in which a struct around it is null.
+    nulls: u64,
+    bounds: Bounds,
+}
+
+#[derive(Clone, Debug, Default)]
+enum Bounds {
+    /// There is no value yet.
+    #[default]
+    Empty,
+    Between(Bound, Bound),
+    Unknown,
+}
+
+/// Those of a column are all of the same variant.
+#[derive(Clone, Debug, PartialEq, PartialOrd)]
+enum Bound {
+    /// Also the digits of a decimal, and days or microseconds since 1970.
+    Integer(i128),
+    Float(f64),
+    Text(String),
+}
+
+impl Stats {
+    /// Those of no rows.
+    pub fn new(schema: &Schema) -> Self {
+        Self { schema: schema.clone(), rows: 0, columns: vec![ColumnStats::default(); MAX_COLUMNS] }
+    }
+
+    /// Includes the rows of a batch. Panics unless it was built with the schema or conformed to it.
+    pub fn add(&mut self, batch: &RecordBatch) {
+        self.rows += batch.num_rows() as u64;
+        add(&self.schema.root.children, batch.columns(), None, &mut self.columns.iter_mut());
+    }
+
+    /// The `stats` of an `add`.
+    pub fn to_json(&self) -> String {
+        let section = |name: &'static str, value: Entry| {
+            Some((name.into(), by_name(&self.schema.root.children, &mut self.columns.iter(), value)?))
+        };
+        let sections = [
+            Some(("numRecords".into(), Value::Integer(self.rows.into()))),
+            section("minValues", |kind, column| Some(column.bounds.spelled(kind)?.0)),
+            section("maxValues", |kind, column| Some(column.bounds.spelled(kind)?.1)),
+            section("nullCount", |_, column| Some(Value::Integer(column.nulls.into()))),
+        ];
+        let mut json = Vec::new();
+        Value::Struct(sections.into_iter().flatten().collect()).write_json(&mut json);
+        String::from_utf8_lossy(&json).into_owned()
+    }
+}
+
+fn add(
+    fields: &[Arc<Field>],
+    arrays: &[ArrayRef],
+    parent: Option<&NullBuffer>,
+    columns: &mut slice::IterMut<'_, ColumnStats>,
+) {
+    for (field, array) in fields.iter().zip(arrays) {
+        let present = NullBuffer::union(parent, array.logical_nulls().as_ref());
+        match field.kind {
+            Kind::Struct => add(&field.children, array.as_struct().columns(), present.as_ref(), columns),
+            Kind::List | Kind::Map => {}
+            kind => {
+                let Some(column) = columns.next() else { return };
+                let nulls = present.as_ref().map_or(0, NullBuffer::null_count) as u64;
+                column.merge(ColumnStats { nulls, bounds: Bounds::new(kind, array, present.as_ref()) });
+            }
+        }
+    }
+}
+
+/// What a section of the statistics has for a column.
+type Entry = fn(Kind, &ColumnStats) -> Option<Value<'_>>;
+
+/// The entries of a struct's fields, unless there are none.
+fn by_name<'a>(
+    fields: &'a [Arc<Field>],
+    columns: &mut slice::Iter<'a, ColumnStats>,
+    entry: Entry,
+) -> Option<Value<'a>> {
+    let named = |field: &'a Arc<Field>| {
+        let value = match field.kind {
+            Kind::Struct => by_name(&field.children, columns, entry)?,
+            Kind::List | Kind::Map => return None,
+            kind => entry(kind, columns.next()?)?,
+        };
+        Some((field.physical_name.as_str().into(), value))
+    };
+    let entries: Vec<_> = fields.iter().filter_map(named).collect();
+    (!entries.is_empty()).then_some(Value::Struct(entries))
+}
+
+impl ColumnStats {
+    fn merge(&mut self, other: Self) {
+        self.nulls += other.nulls;
+        self.bounds = match (std::mem::take(&mut self.bounds), other.bounds) {
+            (Bounds::Empty, bounds) | (bounds, Bounds::Empty) => bounds,
+            (Bounds::Between(min, max), Bounds::Between(low, high)) => {
+                Bounds::Between(if low < min { low } else { min }, if high > max { high } else { max })
+            }
+            _ => Bounds::Unknown,
+        };
+    }
+}
+
+impl Bounds {
+    fn new(kind: Kind, array: &dyn Array, present: Option<&NullBuffer>) -> Self {
+        fn integers<T: ArrowPrimitiveType<Native: Into<i128>>>(
+            array: &dyn Array,
+            present: Option<&NullBuffer>,
+        ) -> Bounds {
+            Bounds::scan(array.as_primitive::<T>(), present, |min, max| {
+                Some((Bound::Integer(min.into()), Bound::Integer(max.into())))
+            })
+        }
+        // A float is written with the digits of the same double, so that it may be parsed as either.
+        fn floats<T: ArrowPrimitiveType<Native: Into<f64>>>(
+            array: &dyn Array,
+            present: Option<&NullBuffer>,
+        ) -> Bounds {
+            Bounds::scan(array.as_primitive::<T>(), present, |min, max| {
+                Some((Bound::Float(min.into()), Bound::Float(max.into())))
+            })
+        }
+        match kind {
+            Kind::Byte => integers::<Int8Type>(array, present),
+            Kind::Short => integers::<Int16Type>(array, present),
+            Kind::Integer => integers::<Int32Type>(array, present),
+            Kind::Long => integers::<Int64Type>(array, present),
+            Kind::Decimal { .. } => integers::<Decimal128Type>(array, present),
+            Kind::Date => integers::<Date32Type>(array, present),
+            Kind::Timestamp | Kind::TimestampNtz => integers::<TimestampMicrosecondType>(array, present),
+            Kind::Float => floats::<Float32Type>(array, present),
+            Kind::Double => floats::<Float64Type>(array, present),
+            Kind::String => Self::scan(array.as_string::<i32>(), present, |min, max| {
+                Some((Bound::Text(min.chars().take(MAX_CHARS).collect()), Bound::Text(at_least(max)?)))
+            }),
+            _ => Self::Unknown,
+        }
+    }
+
+    /// `bounds` gets the least and the greatest value.
+    fn scan<T: PartialOrd + Copy>(
+        array: impl ArrayAccessor<Item = T>,
+        present: Option<&NullBuffer>,
+        bounds: impl FnOnce(T, T) -> Option<(Bound, Bound)>,
+    ) -> Self {
+        let rows = (0..array.len()).filter(|row| present.is_none_or(|present| present.is_valid(*row)));
+        let mut values = rows.map(|row| array.value(row)).peekable();
+        let Some(first) = values.peek().copied() else { return Self::Empty };
+        let (mut min, mut max) = (first, first);
+        for value in values {
+            match value.partial_cmp(&min) {
+                // NaN: readers disagree on where it belongs.
+                None => return Self::Unknown,
+                Some(std::cmp::Ordering::Less) => min = value,
+                Some(_) if value > max => max = value,
+                Some(_) => {}
+            }
+        }
+        bounds(min, max).map_or(Self::Unknown, |(min, max)| Self::Between(min, max))
+    }
+
+    /// The lower and the upper bound, if both can be written.
+    fn spelled(&self, kind: Kind) -> Option<(Value<'_>, Value<'_>)> {
+        let Self::Between(min, max) = self else { return None };
+        Some((min.spelled(kind, false)?, max.spelled(kind, true)?))
+    }
+}
+
+impl Bound {
+    fn spelled(&self, kind: Kind, is_upper: bool) -> Option<Value<'_>> {
+        // Other years have no spelling that all readers parse.
+        let is_usual = |days: i128| (1..=9999).contains(&civil_from_days(days as i64).0);
+        match (self, kind) {
+            (Self::Text(text), _) => Some(Value::Text(text.into())),
+            // Some readers sort -0.0 before 0.0.
+            (Self::Float(0.0), _) => Some(Value::Double(if is_upper { 0.0 } else { -0.0 })),
+            (Self::Float(float), _) => float.is_finite().then_some(Value::Double(*float)),
+            (Self::Integer(digits), Kind::Decimal { scale, .. }) => {
+                Some(Value::Number(decimal_text(digits, scale as i8).into()))
+            }
+            (Self::Integer(days), Kind::Date) => {
+                is_usual(*days).then_some(Value::Date { days: *days as i32 })
+            }
+            // Delta has milliseconds here. Rounded outwards, they hold whether or not a reader allows for that.
+            (Self::Integer(micros), Kind::Timestamp | Kind::TimestampNtz) => {
+                let nanos = (micros + if is_upper { 999 } else { 0 }).div_euclid(1000) * 1_000_000;
+                let time = if kind == Kind::Timestamp {
+                    Value::Timestamp { nanos }
+                } else {
+                    Value::TimestampNtz { nanos }
+                };
+                is_usual(nanos.div_euclid(NANOS_PER_DAY)).then_some(time)
+            }
+            (Self::Integer(integer), _) => Some(Value::Integer(*integer)),
+        }
+    }
+}
+
+/// A string of at most [`MAX_CHARS`] characters that doesn't sort before `text`.
+fn at_least(text: &str) -> Option<String> {
+    let Some((end, _)) = text.char_indices().nth(MAX_CHARS) else { return Some(text.to_owned()) };
+    // A range of characters skips the surrogates.
+    let raise = |(at, last): (usize, char)| Some(format!("{}{}", &text[..at], (last..=char::MAX).nth(1)?));
+    text[..end].char_indices().rev().find_map(raise)
+}
