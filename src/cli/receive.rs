@@ -10,7 +10,7 @@ use s3mq_queue::{Lake, StartAt};
 
 /// Print a table's messages to standard output
 ///
-/// Without --subscription it only reads from the store. Exits with 3 if committed messages are lost.
+/// A table without a column `data` is printed as rows of JSON. Without --subscription it only reads from the store. Exits with 3 if committed messages are lost.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     /// The table: s3://BUCKET/PATH, or a PATH within the configured bucket

@@ -9,6 +9,7 @@ use time::OffsetDateTime;
 
 use super::output::Output;
 use crate::output::console::warn;
+use s3mq_queue::rows::write_json;
 use s3mq_queue::{DeadLetter, MessageBatch, Position};
 
 /// Messages are written once they have this many bytes.
@@ -22,7 +23,7 @@ pub(super) enum Format {
     /// Each after its length in four bytes, big-endian
     #[value(alias = "length_prefixed")]
     LengthPrefixed,
-    /// One object a line, with position, commit_time, key, data (data_base64 if it is not UTF-8), and dead_letter if it is one
+    /// One object a line, with position, commit_time, key, data (data_base64 if it is not UTF-8) or row, and dead_letter if it is one
     Json,
 }
 
@@ -73,43 +74,72 @@ impl Printer {
     /// Returns once the operating system has taken all of the messages.
     pub(super) fn print(&mut self, batch: &MessageBatch) -> io::Result<()> {
         let commit_time = batch.commit_time().filter(|_| self.format == Format::Json).and_then(rfc3339);
-        let messages = batch.data().zip(batch.keys()).zip(batch.positions());
-        for (index, ((message, key), position)) in messages.enumerate() {
-            let (head, delimiter) = match &self.key_delimiter {
-                Some(delimiter) => (key.unwrap_or_default(), delimiter.as_str()),
-                None => ("", ""),
-            };
-            let pieces = [head.as_bytes(), delimiter.as_bytes(), message];
-            match self.format {
-                Format::Lines => {
-                    if !self.has_warned && pieces.iter().any(|piece| piece.contains(&b'\n')) {
-                        self.has_warned = true;
-                        warn(
-                            "a message has several lines; --format json or length-prefixed keeps messages apart",
-                        );
-                    }
-                    pieces.iter().for_each(|piece| self.buffer.extend_from_slice(piece));
-                    self.buffer.push(b'\n');
-                }
-                Format::LengthPrefixed => {
-                    let length: usize = pieces.iter().map(|piece| piece.len()).sum();
-                    self.buffer.extend((length as u32).to_be_bytes());
-                    pieces.iter().for_each(|piece| self.buffer.extend_from_slice(piece));
-                }
-                Format::Json => {
-                    let data = str::from_utf8(message).ok();
-                    let data_base64 = data.is_none().then(|| BASE64_STANDARD.encode(message));
-                    let (commit_time, dead_letter) = (commit_time.as_deref(), batch.dead_letter(index));
-                    let envelope = Envelope { position, commit_time, key, data, data_base64, dead_letter };
-                    serde_json::to_writer(&mut self.buffer, &envelope)?;
-                    self.buffer.push(b'\n');
-                }
-            }
-            if self.buffer.len() >= WRITE_BYTES {
-                self.flush()?;
-            }
+        let is_json = self.format == Format::Json;
+        let envelopes =
+            batch.keys().zip(batch.positions()).enumerate().map(|(index, (key, position))| Envelope {
+                position,
+                commit_time: commit_time.as_deref(),
+                key,
+                data: None,
+                data_base64: None,
+                dead_letter: if is_json { batch.dead_letter(index) } else { None },
+            });
+        let Some(rows) = batch.rows() else {
+            batch
+                .data()
+                .zip(envelopes)
+                .try_for_each(|(message, envelope)| self.push(message, envelope, false))?;
+            return self.flush();
+        };
+        // One at a time, since the JSON of all may be many times as large as the batch.
+        let mut json = Vec::new();
+        for (row, envelope) in envelopes.enumerate() {
+            json.clear();
+            write_json(&rows, row, &mut json);
+            self.push(&json, envelope, true)?;
         }
         self.flush()
+    }
+
+    #[inline]
+    fn push(&mut self, message: &[u8], envelope: Envelope<'_>, is_row: bool) -> io::Result<()> {
+        let (head, delimiter) = match &self.key_delimiter {
+            Some(delimiter) => (envelope.key.unwrap_or_default(), delimiter.as_str()),
+            None => ("", ""),
+        };
+        let pieces = [head.as_bytes(), delimiter.as_bytes(), message];
+        match self.format {
+            Format::Lines => {
+                if !self.has_warned && pieces.iter().any(|piece| piece.contains(&b'\n')) {
+                    self.has_warned = true;
+                    warn(
+                        "a message has several lines; --format json or length-prefixed keeps messages apart",
+                    );
+                }
+                pieces.iter().for_each(|piece| self.buffer.extend_from_slice(piece));
+                self.buffer.push(b'\n');
+            }
+            Format::LengthPrefixed => {
+                let length: usize = pieces.iter().map(|piece| piece.len()).sum();
+                self.buffer.extend((length as u32).to_be_bytes());
+                pieces.iter().for_each(|piece| self.buffer.extend_from_slice(piece));
+            }
+            Format::Json if is_row => {
+                serde_json::to_writer(&mut self.buffer, &envelope)?;
+                // The row is JSON already, and goes before the closing brace.
+                self.buffer.pop();
+                [br#","row":"#, message, b"}\n"]
+                    .iter()
+                    .for_each(|piece| self.buffer.extend_from_slice(piece));
+            }
+            Format::Json => {
+                let data = str::from_utf8(message).ok();
+                let data_base64 = data.is_none().then(|| BASE64_STANDARD.encode(message));
+                serde_json::to_writer(&mut self.buffer, &Envelope { data, data_base64, ..envelope })?;
+                self.buffer.push(b'\n');
+            }
+        }
+        if self.buffer.len() >= WRITE_BYTES { self.flush() } else { Ok(()) }
     }
 
     fn flush(&mut self) -> io::Result<()> {

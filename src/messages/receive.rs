@@ -49,6 +49,10 @@ pub(crate) struct ReceiveOptions {
     #[arg(long, short = 'K', value_name = "DELIMITER", value_parser = parse_key_delimiter)]
     key_delimiter: Option<String>,
 
+    /// The column with the keys of rows, for a table that names none; a subscription keeps it
+    #[arg(long, value_name = "COLUMN")]
+    key: Option<String>,
+
     /// Resume this subscription, or create it at --start, and acknowledge each message once it is written. A pipe takes
     /// messages before its reader has processed them: use --count, not `head`
     #[arg(long, value_name = "NAME")]
@@ -143,13 +147,16 @@ fn warn_of_retractions(has_some: bool) {
 
 impl Receiver<'_> {
     async fn read_table(&mut self, start: StartAt) -> Result<(), Failure> {
-        let builder = self
+        let mut builder = self
             .queue
             .consumer()
             .start(start)
             .keys(self.options.prints_keys())
             .max_inflight_bytes(INFLIGHT_BYTES)
             .ignore_removes(self.options.ignore_removes);
+        if let Some(column) = &self.options.key {
+            builder = builder.key(column);
+        }
         let Some(opened) = self.stop.run_until_cancelled(builder.open()).await else { return Ok(()) };
         let mut consumer = opened.map_err(failure)?;
         if let Some(gone) = consumer.missing_history() {
@@ -216,6 +223,9 @@ impl Receiver<'_> {
             .ack_interval(Duration::from_millis(options.ack_interval_ms));
         if let Some(subscription_type) = options.subscription_type {
             builder = builder.subscription_type(subscription_type);
+        }
+        if let Some(column) = &options.key {
+            builder = builder.key(column);
         }
         Ok((builder.open().await.map_err(failure)?, tip))
     }

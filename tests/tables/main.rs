@@ -7,4 +7,5 @@ mod common;
 mod other_clients;
 mod ownership;
 mod reading;
+mod rows;
 mod snippets;

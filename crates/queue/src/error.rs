@@ -114,6 +114,10 @@ pub(crate) enum CoreError {
     #[error("the subscription `{name}` is {existing}; consume it as that, or choose another name")]
     OtherType { name: SubscriptionName, existing: SubscriptionType },
     #[error(
+        "the subscription `{name}` has the key column `{existing}`; leave the key out, or choose another name"
+    )]
+    OtherKey { name: SubscriptionName, existing: String },
+    #[error(
         "the subscription `{name}` is {subscription_type}: acknowledge its messages themselves, not all up to one of them"
     )]
     NotCumulative { name: SubscriptionName, subscription_type: SubscriptionType },
@@ -178,9 +182,10 @@ impl Obstacle {
 impl CoreError {
     pub(crate) fn kind(&self) -> ErrorKind {
         match self {
-            Self::OutsideLog { .. } | Self::OtherType { .. } | Self::NotCumulative { .. } => {
-                ErrorKind::Invalid
-            }
+            Self::OutsideLog { .. }
+            | Self::OtherType { .. }
+            | Self::OtherKey { .. }
+            | Self::NotCumulative { .. } => ErrorKind::Invalid,
             Self::Storage(_) | Self::LeaseStore { .. } if self.cause() == Cause::Credentials => {
                 ErrorKind::Credentials
             }

@@ -2,23 +2,21 @@
 
 use std::fmt::Debug;
 
-use arrow_array::Array;
 use bytes::Bytes;
 
 use crate::data::columns::Layout;
-use crate::data::parquet_file;
+use crate::data::parquet_file::{self, Chunk};
 use crate::log::entry::{Entry, StoredFile, commit_of_end, commit_of_files};
 use crate::table::access::Access;
 
 /// Decodes a data file completely and returns its number of messages.
 pub fn decode(file: Bytes) -> Result<usize, String> {
     const PART_BYTES: usize = 64 << 20;
-    let mut decoder =
-        parquet_file::open(file, None, &Layout { key: None, ..Layout::OURS })?.decoder(0, PART_BYTES);
+    let mut decoder = parquet_file::open(file, None, &Layout::OURS.without_keys())?.decoder(0, PART_BYTES);
     let mut messages = 0;
     loop {
         let part = decoder.next_part()?;
-        messages += part.chunks.iter().map(|chunk| chunk.data.len()).sum::<usize>();
+        messages += part.chunks.iter().map(Chunk::len).sum::<usize>();
         if part.is_last {
             return Ok(messages);
         }

@@ -25,6 +25,9 @@
 //! A message is committed exactly once, or its producer reports an error. The messages of one producer come in order, those of
 //! different producers in the order of their commits. No committed message is skipped silently.
 //!
+//! The messages of a table with a column `data` are its bytes. Those of any other table are its rows: JSON where bytes are
+//! wanted, and Arrow batches of the version that is re-exported here ([`MessageBatch::rows`]).
+//!
 //! [`low_level`] has the parts that this is built from, and those for transactions, checkpoints and deleting tables.
 
 mod blocking;
@@ -61,9 +64,12 @@ pub use queue::{
     ProducerBuilder, ProducerMetrics, Queue, QueueBuilder, QueueConsumer, QueueProducer, QueueSubscription,
     Receipt, Statistics, StoreMetrics, SubscriptionBuilder, SubscriptionControl, prometheus_text,
 };
+pub use s3mq_rows as rows;
+pub use s3mq_rows::Schema;
 pub use storage::remedy::Remedy;
 pub use subscription::CloseReason;
 pub use subscription_spec::SubscriptionType;
+pub use {arrow_array, arrow_schema};
 
 /// The parts that [`Queue`] is built from: whole batches without a copy, transactions, checkpoints, retention and deleting.
 /// All of these names also work at the root of the crate.

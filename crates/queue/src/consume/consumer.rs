@@ -22,15 +22,13 @@ use super::position::Position;
 use super::received::{LostFile, Received};
 use super::sequences::Sequences;
 use super::tail::Tail;
-use crate::data::columns::Layout;
 use crate::error::CoreError;
 use crate::log::cleaned::held_no_message;
-use crate::log::entry::{Add, EndOfStream, Entry, Metadata};
+use crate::log::entry::{Add, EndOfStream, Entry};
 use crate::log::lake::Lake;
-use crate::table::access::Access;
 use crate::table::live_files::timed_live_files;
 use crate::table::open::open;
-use crate::table::schema::layout;
+use crate::table::reading::Reading;
 use s3mq_clock::Anchor;
 
 /// Where in the log a consumer begins.
@@ -56,6 +54,7 @@ pub(crate) struct ConsumerOptions {
     pub ignore_removes: bool,
     /// Whether to read the messages' keys, which takes longer.
     pub with_keys: bool,
+    pub reading: Reading,
     pub anchor: Anchor,
 }
 
@@ -68,6 +67,7 @@ impl Default for ConsumerOptions {
             max_inflight_bytes: 64 << 20,
             ignore_removes: false,
             with_keys: false,
+            reading: Reading::default(),
             anchor: Anchor::now(),
         }
     }
@@ -165,7 +165,7 @@ impl Consumer {
         let keeping = &lake.keeping_entries();
         let opened = if oldest.is_some() { Some(open(keeping).await?) } else { None };
         if let Some(opened) = &opened {
-            Access::Read.check(lake, Some(&opened.protocol), Some(&opened.metadata))?;
+            options.reading.clone().layout(lake, &opened.protocol, &opened.metadata)?;
         }
         // Opening may have shown that the store doesn't list keys in order. Then the first version listed above need not be
         // the oldest.
@@ -218,9 +218,6 @@ impl Consumer {
         let (asked, is_full) = (Arc::new(Notify::new()), Arc::new(AtomicBool::new(false)));
         let prefetches = selection.as_ref().is_none_or(|selection| selection.wants_all);
         let mut follower = Follower {
-            latest,
-            layout: Arc::new(Layout::OURS),
-            with_keys: options.with_keys,
             tail: Tail::from(lake.clone(), latest, next_entry, &options, prefetches, asked.clone()),
             lake: lake.clone(),
             anchor: options.anchor,
@@ -233,7 +230,7 @@ impl Consumer {
         if let Some(opened) = &opened {
             follower.tail.read_ahead(keeping, opened.version);
             follower.tail.protocol = opened.protocol.clone();
-            follower.use_schema(&opened.metadata);
+            follower.tail.use_schema(&opened.metadata)?;
         }
         let is_at_end = follower.tail.is_at_end.subscribe();
         let follower = JoinSet::from_iter([follower.run(snapshot)]);
@@ -383,10 +380,6 @@ struct Follower {
     lake: Lake,
     anchor: Anchor,
     tail: Tail,
-    /// The latest version when the table was opened. Its schema also applies to all earlier versions.
-    latest: Option<u64>,
-    layout: Arc<Layout>,
-    with_keys: bool,
     bounds: Bounds,
     is_full: Arc<AtomicBool>,
     /// What is read; `None` if this isn't for a subscription.
@@ -421,13 +414,6 @@ impl Follower {
         }
     }
 
-    /// Reads the following files by this schema, which has passed [`Access::check`] unless it is still empty.
-    fn use_schema(&mut self, metadata: &Metadata) {
-        if let Ok(all) = layout(&self.tail.protocol, metadata) {
-            self.layout = Arc::new(Layout { key: all.key.filter(|_| self.with_keys), ..all });
-        }
-    }
-
     fn wants(&self, file: Position) -> bool {
         self.selection.as_ref().is_none_or(|selection| (selection.wants)(file))
     }
@@ -454,9 +440,6 @@ impl Follower {
     }
 
     async fn dispatch(&mut self, version: u64, entry: Entry) -> Sent {
-        if let Some(metadata) = entry.metadata.as_ref().filter(|_| Some(version) > self.latest) {
-            self.use_schema(metadata);
-        }
         let (holes, after_files) = (self.sequences.holes(&entry), entry.adds.len() as u32);
         if !holes.is_empty()
             && let Err(error) =
@@ -497,7 +480,7 @@ impl Follower {
                 lake: self.lake.clone(),
                 anchor: self.anchor.clone(),
                 next,
-                layout: self.layout.clone(),
+                layout: self.tail.layout.clone(),
                 commit_sent_us,
                 committed_ms,
                 discovered_us,

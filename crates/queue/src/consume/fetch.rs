@@ -25,6 +25,7 @@ use crate::log::entry::{Add, Entry, Origin};
 use crate::log::lake::Lake;
 use crate::log::requests::{LISTED_PAUSE, LISTED_TRIES};
 use crate::storage::{Cause, RequestFailed, one_line};
+use crate::table::access::Access;
 use s3mq_clock::{Anchor, thread_cpu_us};
 
 /// How often a file is requested while the listing contradicts the answers.
@@ -183,6 +184,13 @@ impl Fetch {
         let (part, decoding) = offload(part_bytes, decode).await?;
         let (fetched_us, decoded_us) = (decoding.fetched_us, decoding.fetched_us + decoding.took_us);
         self.decoding = Some(decoding);
+        if let Ok(Decoded { mismatch: Some(mismatch), .. }) = &part {
+            let (version, path) = (self.next.version, shortened(&self.add.path));
+            let reason = format!(
+                "the data file {path} of version {version} doesn't fit the table's schema ({mismatch}); start after it"
+            );
+            return Err(Access::Read.refused(&self.lake, reason));
+        }
         let Some(origin) = self.add.origin.map(|origin| origin.skip(self.rows_delivered)) else {
             return Ok(part.map(|part| (part, fetched_us, decoded_us)));
         };
@@ -221,7 +229,7 @@ impl Fetch {
         let open = move || timed(|| parquet_file::open(file, rows, &layout));
         let (opened, took_us) = offload(opening_bytes, open).await?;
         let opened = match opened {
-            Ok(opened) => opened,
+            Ok(opened) => opened.in_partition(&self.add.partition_values),
             Err(problem) => return Ok(Err(problem)),
         };
         if let Some(stamps) = self.add.stamps.as_mut().filter(|stamps| stamps.handed_over.is_empty()) {

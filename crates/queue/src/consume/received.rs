@@ -11,7 +11,8 @@ use super::dead_letter::DeadLetter;
 use super::inflight::InFlight;
 use super::position::Position;
 use super::start_at::system_time;
-use crate::data::parquet_file::Chunk;
+use crate::data::parquet_file::{Chunk, Data};
+use crate::data::rows::Rows;
 use crate::data::stamps::Stamps;
 use crate::error::shortened;
 use crate::log::entry::{EndOfStream, Origin};
@@ -52,7 +53,7 @@ pub struct ReceivedBatch {
 impl ReceivedBatch {
     /// The number of messages.
     pub fn len(&self) -> usize {
-        self.chunks.0.last().map_or(0, |(first, chunk)| first + chunk.data.len())
+        self.chunks.0.last().map_or(0, |(first, chunk)| first + chunk.len())
     }
 
     /// Whether the batch has no messages.
@@ -94,7 +95,7 @@ impl ReceivedBatch {
         }
         let (mut wanted, mut chunks) = (numbers.iter().copied().peekable(), Vec::new());
         for (first, chunk) in self.chunks.0 {
-            let of_chunk = first as u32..(first + chunk.data.len()) as u32;
+            let of_chunk = first as u32..(first + chunk.len()) as u32;
             let is_wanted = |number| Some(wanted.next_if_eq(&number).is_some());
             chunks.push(chunk.keep(&of_chunk.map(is_wanted).collect())?);
         }
@@ -146,11 +147,23 @@ pub struct BatchPart<'a> {
 impl<'a> BatchPart<'a> {
     /// The bytes of each message, in order.
     pub fn messages(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
-        self.chunks().flat_map(|(chunk, rows)| {
-            let (offsets, bytes) =
-                (&chunk.data.value_offsets()[rows.start..=rows.end], chunk.data.value_data());
+        self.chunks().filter_map(|(chunk, rows)| Some((chunk.bytes()?, rows))).flat_map(|(data, rows)| {
+            let (offsets, bytes) = (&data.value_offsets()[rows.start..=rows.end], data.value_data());
             offsets.windows(2).map(|ends| &bytes[ends[0] as usize..ends[1] as usize])
         })
+    }
+
+    /// If the messages are rows, which [`messages`](Self::messages) leaves out: their chunk, and their range in it.
+    pub(crate) fn rows(&self) -> Option<(&'a Rows, Range<usize>)> {
+        match &self.batch.chunks.0.first()?.1.data {
+            Data::Rows(rows) => Some((rows, self.messages.clone())),
+            Data::Bytes(_) => None,
+        }
+    }
+
+    /// The size of the messages in memory, without their keys, in bytes.
+    pub(crate) fn size(&self) -> usize {
+        self.chunks().map(|(chunk, rows)| chunk.size(rows)).sum()
     }
 
     /// When each message was due, in Unix microseconds; `None` if the file has no column `due_us`.
@@ -206,12 +219,12 @@ impl<'a> BatchPart<'a> {
         let begins_in = chunks.partition_point(|(first, _)| *first <= start).saturating_sub(1);
         let chunks = chunks[begins_in..].iter().take_while(move |(first, _)| *first < end);
         chunks.map(move |(first, chunk)| {
-            (chunk, start.max(*first) - first..end.min(first + chunk.data.len()) - first)
+            (chunk, start.max(*first) - first..end.min(first + chunk.len()) - first)
         })
     }
 }
 
-/// The decoded chunks of a data file, each with the index of its first message. No chunk is empty.
+/// The decoded chunks of a data file, each with the index of its first message. No chunk is empty, and rows are in one.
 #[derive(Debug, Default)]
 pub(crate) struct Chunks(Vec<(usize, Chunk)>);
 
@@ -220,10 +233,10 @@ impl FromIterator<Chunk> for Chunks {
         let mut next = 0;
         let with_first = |chunk: Chunk| {
             let first = next;
-            next += chunk.data.len();
+            next += chunk.len();
             (first, chunk)
         };
-        Self(chunks.into_iter().filter(|chunk| !chunk.data.is_empty()).map(with_first).collect())
+        Self(chunks.into_iter().filter(|chunk| chunk.len() > 0).map(with_first).collect())
     }
 }
 

@@ -14,14 +14,16 @@ use tokio::time::Instant;
 
 use super::consumer::ConsumerOptions;
 use super::discovery::{Prefetched, RequestTimes, Schedule};
+use crate::data::columns::Layout;
 use crate::error::CoreError;
 use crate::log::backlog::{Backlog, MIN_BACKLOG};
 use crate::log::cleaned::held_no_message;
-use crate::log::entry::{Entry, Protocol};
+use crate::log::entry::{Entry, Metadata, Protocol};
 use crate::log::lake::Lake;
 use crate::table::access::{Access, deletion_vectors, is_created_by_s3mq};
 use crate::table::commit::TIP_MAY_BE_STALE;
 use crate::table::identity::{check_entry, has_table, refuse_replaced};
+use crate::table::reading::Reading;
 use s3mq_clock::monotonic_ns;
 
 #[derive(Debug)]
@@ -31,6 +33,10 @@ pub(crate) struct Tail {
     opened: Option<u64>,
     /// The table's protocol at that version or at the last one that was read, whichever is later.
     pub protocol: Protocol,
+    /// By its schema at the same version, which also applies to all earlier ones.
+    pub layout: Arc<Layout>,
+    reading: Reading,
+    with_keys: bool,
     next: u64,
     /// The version that was read last, and its entry.
     read: Option<(u64, Bytes)>,
@@ -96,7 +102,7 @@ impl Tail {
         prefetches: bool,
         asked: Arc<Notify>,
     ) -> Self {
-        let &ConsumerOptions { poll, ignore_removes, max_inflight_bytes, .. } = options;
+        let &ConsumerOptions { poll, ignore_removes, max_inflight_bytes, with_keys, .. } = options;
         let idle_after = (poll.interval() * 10).max(Duration::from_secs(1));
         Self {
             schedule: Schedule::new(
@@ -108,6 +114,9 @@ impl Tail {
             lake,
             opened,
             protocol: Access::Read.widest_protocol(),
+            layout: Arc::new(Layout::OURS),
+            reading: options.reading.clone(),
+            with_keys,
             next,
             read: None,
             read_at: Instant::now(),
@@ -123,6 +132,13 @@ impl Tail {
             is_at_end: watch::Sender::new(false),
             ignore_removes,
         }
+    }
+
+    /// Has the following files read by this schema. Fails if they can't be.
+    pub(crate) fn use_schema(&mut self, metadata: &Metadata) -> Result<(), CoreError> {
+        let layout = self.reading.layout(&self.lake, &self.protocol, metadata)?;
+        self.layout = Arc::new(if self.with_keys { layout } else { layout.without_keys() });
+        Ok(())
     }
 
     /// Reads ahead up to `latest`, a version that exists.
@@ -227,7 +243,8 @@ impl Tail {
             if let Some(protocol) = &entry.protocol {
                 self.protocol = protocol.clone();
             }
-            Access::Read.check(&self.lake, Some(&self.protocol), metadata)?;
+            Access::Read.check(&self.lake, Some(&self.protocol), None)?;
+            metadata.map_or(Ok(()), |metadata| self.use_schema(metadata))?;
         }
         if entry.has_deletion_vectors {
             return Err(deletion_vectors(&self.lake, version));

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use parquet::schema::types::TypePtr;
+use s3mq_rows::Schema;
 
 /// The message.
 pub(crate) const DATA: &str = "data";
@@ -58,10 +59,37 @@ pub(crate) struct Layout {
     pub diff: Option<Physical>,
     /// Whether it has the columns of [`DEAD_LETTER`].
     pub has_dead_letters: bool,
+    /// Set instead of the others if the messages are rows.
+    pub rows: Option<RowLayout>,
+}
+
+/// The columns of a table whose messages are rows.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct RowLayout {
+    pub schema: Schema,
+    /// The index of the column with the keys.
+    pub key: Option<usize>,
+}
+
+/// The values that all rows of a data file have in the columns that partition its table, by their physical names.
+pub(crate) type PartitionValues = Vec<(String, Option<String>)>;
+
+impl From<RowLayout> for Layout {
+    fn from(rows: RowLayout) -> Self {
+        Self {
+            data: None,
+            seq: None,
+            key: None,
+            due_us: None,
+            diff: None,
+            has_dead_letters: false,
+            rows: Some(rows),
+        }
+    }
 }
 
 impl Layout {
-    /// That of the files which s3mq writes.
+    /// That of the files of bytes which s3mq writes.
     pub(crate) const OURS: Self = Self {
         data: Some(Physical::named(DATA)),
         seq: Some(Physical::named(SEQ)),
@@ -69,7 +97,12 @@ impl Layout {
         due_us: Some(Physical::named(DUE_US)),
         diff: None,
         has_dead_letters: false,
+        rows: None,
     };
+
+    pub(crate) fn without_keys(self) -> Self {
+        Self { key: None, rows: self.rows.map(|rows| RowLayout { key: None, ..rows }), ..self }
+    }
 }
 
 /// How data files identify a column (Delta protocol, "Column Mapping").

@@ -3,4 +3,5 @@
 pub(crate) mod batch;
 pub(crate) mod columns;
 pub(crate) mod parquet_file;
+pub(crate) mod rows;
 pub(crate) mod stamps;

@@ -5,6 +5,7 @@ mod decode;
 mod encode;
 mod guard;
 mod merge;
+mod read_rows;
 
 use std::panic::{self, AssertUnwindSafe};
 
@@ -16,11 +17,12 @@ use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use parquet::basic::{Encoding, Type};
 use parquet::file::metadata::ColumnChunkMetaData;
 
-pub(crate) use self::decode::{Chunk, Decoded, Decoder};
+pub(crate) use self::decode::{Chunk, Data, Decoded, Decoder};
 pub(crate) use self::encode::encode;
 pub use self::encode::{DataCompression, DataEncoding, DataFormat};
 pub(crate) use self::merge::merge;
-use super::columns::{DEAD_LETTER, Layout, Physical};
+use self::read_rows::{RowReader, with_int96_in_microseconds};
+use super::columns::{DEAD_LETTER, Layout, PartitionValues, Physical};
 use super::stamps::parse_runs;
 
 /// The key in the footer's metadata for the size of the messages in bytes, written if their encoding doesn't tell it.
@@ -37,6 +39,8 @@ pub(crate) struct Opened {
     file: Bytes,
     footer: ArrowReaderMetadata,
     found: Found,
+    /// Set if the messages are rows.
+    row_reader: Option<RowReader>,
     /// The columns that are read.
     columns: ProjectionMask,
     rows: u64,
@@ -78,8 +82,22 @@ impl Opened {
         let rows = rows.unwrap_or(of_the_file);
         expect_rows(of_the_file, rows)?;
         let found = Found::of(layout, &footer);
-        let columns = found.mask(&footer);
-        Ok(Self { file, footer, found, columns, rows })
+        let (footer, columns) = match &layout.rows {
+            Some(rows) => {
+                let columns = rows.schema.columns_in(footer.schema());
+                (with_int96_in_microseconds(footer)?, columns)
+            }
+            None => (footer, found.all().collect()),
+        };
+        let columns = ProjectionMask::roots(footer.parquet_schema(), columns);
+        let row_reader = layout.rows.clone().map(|layout| RowReader { layout, partition_values: Vec::new() });
+        Ok(Self { file, footer, found, row_reader, columns, rows })
+    }
+
+    /// Has these values filled into its rows.
+    pub(crate) fn in_partition(mut self, values: &PartitionValues) -> Self {
+        self.row_reader.iter_mut().for_each(|reader| reader.partition_values.clone_from(values));
+        self
     }
 
     /// The value of a key in the footer's metadata.
@@ -100,22 +118,38 @@ impl Opened {
     pub(crate) fn decoded_bytes(&self) -> Option<u64> {
         let said_bytes = || self.value_of(DATA_BYTES)?.parse::<i64>().ok();
         let bytes = self.column_chunks().map(|chunk| {
-            match (chunk.unencoded_byte_array_data_bytes(), chunk.column_type()) {
+            let column = chunk.column_descr();
+            let each = |bytes: i32| chunk.num_values().saturating_mul(bytes.into());
+            let values = match (chunk.unencoded_byte_array_data_bytes(), chunk.column_type()) {
+                // A decimal, however it is stored.
+                _ if column.type_precision() > 0 => Some(each(16)),
+                (_, Type::FIXED_LEN_BYTE_ARRAY) => Some(each(column.type_length().saturating_add(4))),
                 // Each value also has an offset of four bytes.
-                (Some(bytes), _) => Some(bytes.saturating_add(chunk.num_values().saturating_mul(4))),
-                (None, Type::BYTE_ARRAY | Type::FIXED_LEN_BYTE_ARRAY) => {
+                (Some(bytes), _) => Some(bytes.saturating_add(each(4))),
+                (None, Type::BYTE_ARRAY) => {
                     // Older writers list `BIT_PACKED` as the encoding of their levels.
                     #[allow(deprecated)]
                     let is_plain =
                         |encoding| matches!(encoding, Encoding::PLAIN | Encoding::RLE | Encoding::BIT_PACKED);
-                    let written = || Some(said_bytes()?.saturating_add(chunk.num_values().saturating_mul(4)));
+                    let written = || Some(said_bytes()?.saturating_add(each(4)));
                     chunk.encodings().all(is_plain).then(|| chunk.uncompressed_size()).or_else(written)
                 }
-                (None, _) => Some(chunk.num_values().saturating_mul(8)),
-            }
+                (None, _) => Some(each(8)),
+            };
+            // The offsets of the lists and maps around it.
+            Some(values?.saturating_add(each(4 * i32::from(column.max_rep_level()))))
         });
         let mut bytes = bytes.map(|bytes| u64::try_from(bytes?).ok());
-        bytes.try_fold(0u64, |sum, bytes| Some(sum.saturating_add(bytes?)))
+        bytes.try_fold(self.filled_bytes(), |sum, bytes| Some(sum.saturating_add(bytes?)))
+    }
+
+    /// The size of the partition values, and of the columns that its table has got since, in bytes.
+    fn filled_bytes(&self) -> u64 {
+        let Some(reader) = &self.row_reader else { return 0 };
+        let leaves = 0..self.footer.parquet_schema().num_columns();
+        reader
+            .filled_bytes(leaves.filter(|leaf| self.columns.leaf_included(*leaf)).count())
+            .saturating_mul(self.rows)
     }
 
     /// The size of its pages before compression, in bytes.
@@ -165,10 +199,6 @@ impl Found {
 
     fn all(self) -> impl Iterator<Item = usize> {
         [self.data, self.seq, self.key, self.due_us, self.diff].into_iter().chain(self.dead_letter).flatten()
-    }
-
-    fn mask(self, footer: &ArrowReaderMetadata) -> ProjectionMask {
-        ProjectionMask::roots(footer.parquet_schema(), self.all())
     }
 
     /// One of them in decoded rows, which have only these columns, in the file's order.

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
+use crate::data::columns::PartitionValues;
 use crate::data::stamps::ProducerStamps;
 use crate::error::shortened;
 
@@ -75,6 +76,7 @@ pub(crate) struct Add {
     pub rows: Option<u64>,
     pub origin: Option<Origin>,
     pub stamps: Option<ProducerStamps>,
+    pub partition_values: PartitionValues,
 }
 
 /// What the queue needs to know of a version. Not all entries have the optional fields.
@@ -203,6 +205,9 @@ pub(crate) struct AddLine {
     #[serde(default = "yes")]
     data_change: bool,
     stats: Option<String>,
+    /// A map of strings. Anything else must not keep a reader of bytes, which needs none of it, from reading the file.
+    #[serde(default)]
+    partition_values: Value,
     tags: Option<HashMap<String, Option<String>>>,
     deletion_vector: Option<IgnoredAny>,
 }
@@ -320,7 +325,14 @@ impl AddLine {
         let stats = self.stats.and_then(|stats| serde_json::from_str::<Value>(&stats).ok());
         let rows = stats.and_then(|stats| stats["numRecords"].as_u64());
         let origin = self.tags.as_ref().and_then(origin_of_tags);
-        Ok(Add { path, size: self.size, rows, origin, stamps: None })
+        let text = |value: &Value| match value {
+            Value::Null => None,
+            Value::String(text) => Some(text.clone()),
+            other => Some(other.to_string()),
+        };
+        let values = self.partition_values.as_object().into_iter().flatten();
+        let partition_values = values.map(|(column, value)| (column.clone(), text(value))).collect();
+        Ok(Add { path, size: self.size, rows, origin, stamps: None, partition_values })
     }
 }
 

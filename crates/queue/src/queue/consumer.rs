@@ -18,6 +18,7 @@ use crate::consume::start_at::StartAt;
 use crate::error::CoreError;
 use crate::log::lake::Lake;
 use crate::subscription::{Deliveries, Progress, TimedWait, WaitReason};
+use crate::table::reading::Reading;
 
 /// The options of a [`QueueConsumer`].
 #[derive(Clone, Debug)]
@@ -33,7 +34,7 @@ impl ConsumerBuilder {
         Self {
             queue,
             start: StartAt::default(),
-            options: ConsumerOptions { with_keys: true, ..ConsumerOptions::default() },
+            options: ConsumerOptions { with_keys: true, reading: Reading::ANY, ..ConsumerOptions::default() },
         }
     }
 
@@ -58,6 +59,13 @@ impl ConsumerBuilder {
     /// How many bytes of data files are fetched ahead; 64 MiB by default.
     pub fn max_inflight_bytes(mut self, bytes: usize) -> Self {
         self.options.max_inflight_bytes = bytes.max(1);
+        self
+    }
+
+    /// The column whose values are the keys of rows, for a table that doesn't name one. It must not be a struct, an array
+    /// or a map.
+    pub fn key(mut self, column: &str) -> Self {
+        self.options.reading.key = Some(column.to_owned());
         self
     }
 

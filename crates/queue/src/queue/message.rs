@@ -1,23 +1,28 @@
 //! Received messages, alone or in a batch.
 
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 use std::{fmt, vec};
+
+use arrow_array::RecordBatch;
+use s3mq_rows::Value;
 
 use super::{Error, Receipt};
 use crate::consume::dead_letter::DeadLetter;
 use crate::consume::position::Position;
 use crate::consume::received::{BatchPart, ReceivedBatch};
+use crate::data::rows::{JsonRows, Row};
 use crate::subscription::{Messages, SubscriptionHandle};
 
-/// A message. It owns its bytes, so keeping it holds up nothing once it is acknowledged.
+/// A message: bytes, or a row of a table with typed columns. It owns its content, so keeping it holds up nothing once it is
+/// acknowledged.
 ///
 /// Dropping a subscription's message before [`ack`](Message::ack) is a [`nack`](Message::nack), so an early return or a panic
 /// doesn't hold up the subscription.
 #[derive(Debug)]
 pub struct Message {
-    data: Vec<u8>,
+    content: Content,
     key: Option<String>,
     position: Position,
     commit_time: Option<SystemTime>,
@@ -27,10 +32,27 @@ pub struct Message {
     receipt: Receipt,
 }
 
+#[derive(Debug)]
+enum Content {
+    Bytes(Vec<u8>),
+    Row(Box<Row>),
+}
+
 impl Message {
-    /// Its content.
+    /// Its content; for a row, its JSON.
     pub fn data(&self) -> &[u8] {
-        &self.data
+        match &self.content {
+            Content::Bytes(data) => data,
+            Content::Row(row) => row.json(),
+        }
+    }
+
+    /// Its columns as a [`Value::Struct`]; `None` if the table's messages are bytes.
+    pub fn row(&self) -> Option<Value<'_>> {
+        match &self.content {
+            Content::Bytes(_) => None,
+            Content::Row(row) => Some(row.value()),
+        }
     }
 
     /// Its key, if it has one.
@@ -101,6 +123,8 @@ impl Message {
 pub struct MessageBatch {
     source: Source,
     receipt: Receipt,
+    /// That of rows, once it is asked for.
+    json: OnceLock<JsonRows>,
 }
 
 enum Source {
@@ -109,14 +133,18 @@ enum Source {
 }
 
 impl MessageBatch {
+    fn new(source: Source, receipt: Receipt) -> Self {
+        Self { source, receipt, json: OnceLock::new() }
+    }
+
     /// These messages of a batch, for a consumer without a subscription.
     pub(super) fn read(batch: Arc<ReceivedBatch>, messages: Range<usize>) -> Self {
-        Self { source: Source::Read(batch, messages), receipt: Receipt::none() }
+        Self::new(Source::Read(batch, messages), Receipt::none())
     }
 
     pub(super) fn delivered(messages: Messages, subscription: &Arc<SubscriptionHandle>) -> Self {
         let receipt = Receipt::new(subscription, messages.clone());
-        Self { source: Source::Delivered(messages), receipt }
+        Self::new(Source::Delivered(messages), receipt)
     }
 
     fn part(&self) -> BatchPart<'_> {
@@ -132,9 +160,16 @@ impl MessageBatch {
         self.part().messages.len()
     }
 
-    /// The content of each message.
+    /// The content of each message; for a row, its JSON.
     pub fn data(&self) -> impl Iterator<Item = &[u8]> {
-        self.part().messages()
+        let part = self.part();
+        let json = part.rows().map(|(rows, range)| self.json.get_or_init(|| rows.json(range)));
+        part.messages().chain(json.into_iter().flat_map(JsonRows::iter))
+    }
+
+    /// The messages with the table's columns, without a copy; `None` if they are bytes. A later batch may have more columns.
+    pub fn rows(&self) -> Option<RecordBatch> {
+        self.part().rows().map(|(rows, range)| rows.0.slice(range.start, range.len()))
     }
 
     /// The key of each message.
@@ -234,7 +269,7 @@ impl MessageBatch {
                 (Some(open), Source::Delivered(messages)) => open.receipt_for(messages.clone()),
                 _ => Receipt::none(),
             };
-            Self { source, receipt }
+            Self::new(source, receipt)
         });
         *self = first;
         Some(rest)
@@ -247,7 +282,7 @@ impl MessageBatch {
 
     /// The message of a batch that has only one.
     pub(super) fn into_only(self) -> Message {
-        let mut message = self.copy(self.part().messages.start);
+        let mut message = self.copier()(self.part().messages.start);
         message.receipt = self.receipt;
         message
     }
@@ -259,18 +294,24 @@ impl MessageBatch {
         }
     }
 
-    /// The message with this index in the data file's batch, without a receipt.
-    fn copy(&self, index: usize) -> Message {
-        let part = self.part().batch.part(index..index + 1);
-        Message {
-            data: part.messages().next().unwrap_or_default().to_vec(),
-            key: part.keys().next().flatten().map(str::to_owned),
-            position: part.batch.position_of(index),
-            commit_time: part.batch.commit_time(),
-            redeliveries: self.redeliveries(),
-            generation: self.generation(),
-            dead_letter: part.batch.dead_letter(index).map(Box::new),
-            receipt: Receipt::none(),
+    /// Gives the message with an index in the data file's batch, without a receipt. Rows share one copy.
+    fn copier(&self) -> impl Fn(usize) -> Message {
+        let rows = self.part().rows().map(|(rows, range)| (range.start, Arc::new(rows.copy(range))));
+        move |index| {
+            let part = self.part().batch.part(index..index + 1);
+            Message {
+                content: match &rows {
+                    Some((first, rows)) => Content::Row(Box::new(Row::new(rows.clone(), index - first))),
+                    None => Content::Bytes(part.messages().next().unwrap_or_default().to_vec()),
+                },
+                key: part.keys().next().flatten().map(str::to_owned),
+                position: part.batch.position_of(index),
+                commit_time: part.batch.commit_time(),
+                redeliveries: self.redeliveries(),
+                generation: self.generation(),
+                dead_letter: part.batch.dead_letter(index).map(Box::new),
+                receipt: Receipt::none(),
+            }
         }
     }
 }
@@ -279,9 +320,9 @@ impl IntoIterator for MessageBatch {
     type Item = Message;
     type IntoIter = vec::IntoIter<Message>;
 
-    /// Copies the messages, each with a receipt of its own.
+    /// Copies the messages, each with a receipt of its own. The copy of rows is freed with the last of them.
     fn into_iter(self) -> Self::IntoIter {
-        let mut messages: Vec<_> = self.part().messages.map(|index| self.copy(index)).collect();
+        let mut messages: Vec<_> = self.part().messages.map(self.copier()).collect();
         if let Some((open, all)) = self.receipt.take().zip(self.delivery()) {
             for (index, message) in messages.iter_mut().enumerate() {
                 message.receipt = open.receipt_for(all.slice(index..index + 1));

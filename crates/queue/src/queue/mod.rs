@@ -1,6 +1,6 @@
 //! The front door: a [`Queue`], and the producers, consumers and subscriptions that it opens. The types that it defines can
 //! grow. Those that it shares with the low level can't: `DataCompression`, `DataEncoding`, `SubscriptionType` and `Position`.
-//! None is a dependency's.
+//! None is a dependency's but Arrow's, for rows.
 
 mod consumer;
 mod error;
@@ -16,6 +16,7 @@ mod subscription;
 use std::sync::Arc;
 use std::time::Duration;
 
+use s3mq_rows::Schema;
 use tokio::sync::OnceCell;
 
 pub use self::consumer::{ConsumerBuilder, ConsumerControl, QueueConsumer};
@@ -40,6 +41,8 @@ use crate::storage::{Needs, Requests, StoreError, check_store};
 use crate::subscription::{
     delete_subscription, list_subscriptions, seek_position, seek_subscription, subscription_stats,
 };
+use crate::table::open::open_if_there;
+use crate::table::reading::Reading;
 
 /// A queue: the place of one table. Cheap to clone; clones share their connections. It needs a tokio runtime.
 #[derive(Clone, Debug)]
@@ -104,6 +107,14 @@ impl Queue {
         let prefix = self.lake.dead_letter_prefix().map_err(Error::invalid)?;
         let lake = Lake::new(self.lake.store(), prefix)?;
         Ok(Self { lake, ..self.clone() })
+    }
+
+    /// The columns of its table if the messages are rows; `None` if they are bytes, or there is no table.
+    pub async fn schema(&self) -> Result<Option<Schema>, Error> {
+        let lake = self.lake.bound();
+        let Some(table) = open_if_there(&lake).await? else { return Ok(None) };
+        let mut reading = Reading::ANY;
+        Ok(reading.layout(&lake, &table.protocol, &table.metadata)?.rows.map(|rows| rows.schema))
     }
 
     /// The names of its subscriptions.

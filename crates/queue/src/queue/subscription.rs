@@ -111,6 +111,12 @@ impl SubscriptionBuilder {
         Self { reading: self.reading.max_inflight_bytes(bytes), ..self }
     }
 
+    /// See [`ConsumerBuilder::key`]. The subscription keeps it, and refuses another one. `KeyShared` needs it for rows
+    /// whose table names none.
+    pub fn key(self, column: &str) -> Self {
+        Self { reading: self.reading.key(column), ..self }
+    }
+
     /// See [`ConsumerBuilder::ignore_removes`].
     pub fn ignore_removes(self, ignore_removes: bool) -> Self {
         Self { reading: self.reading.ignore_removes(ignore_removes), ..self }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use rangemap::RangeSet;
 use tokio::sync::{OnceCell, Semaphore};
@@ -12,6 +13,7 @@ use tokio::sync::{OnceCell, Semaphore};
 use super::SubscriptionType;
 use super::cursor::{Cursor, Offset};
 use super::slots::{SLOTS, Slot, slots_by_key};
+use super::state::State;
 use crate::blocking::offload;
 use crate::consume::position::Position;
 use crate::consume::received::ReceivedBatch;
@@ -23,12 +25,14 @@ use crate::log::entry::Add;
 use crate::log::lake::Lake;
 use crate::table::live_files::live_files;
 use crate::table::open::open;
-use crate::table::schema::layout;
+use crate::table::reading::Reading;
 use crate::table::totals::{Totals, between_checkpoints};
 
 /// The most data files that are fetched at once, and their bytes. A larger one is fetched alone.
 const FILES_AT_ONCE: usize = 256;
 const BYTES_AT_ONCE: u32 = 64 << 20;
+/// How much of a file is decoded at a time.
+const PART_BYTES: usize = 16 << 20;
 /// If a cursor has moved by more versions, counting the rest anew is quicker than subtracting these.
 const FAR: u64 = 20_000;
 
@@ -49,6 +53,8 @@ pub(super) struct Backlog {
     files: BTreeMap<u64, Vec<File>>,
     /// The versions after these, and their messages.
     unread: (Range<u64>, u64),
+    /// The table's, once a file has needed it.
+    layout: Arc<OnceCell<Layout>>,
 }
 
 #[derive(Debug)]
@@ -63,9 +69,14 @@ impl Backlog {
     pub(super) async fn count(
         &mut self,
         lake: &Lake,
-        subscription_type: SubscriptionType,
+        state: &State,
         cursors: &BTreeMap<Slot, Cursor>,
     ) -> Result<Counted, CoreError> {
+        let subscription_type = state.subscription_type;
+        // Which rows are messages of bytes depends on the latest schema. Rows all are.
+        if self.layout.get().is_some_and(|layout| layout.rows.is_none()) {
+            self.layout = Arc::default();
+        }
         let mark = cursors.values().map(Cursor::mark_delete).min().unwrap_or_default();
         // A LIST of a long log is slow.
         let known = match lake.read_entry(mark.version.saturating_sub(1)).await? {
@@ -90,17 +101,21 @@ impl Backlog {
         });
         let new: Vec<_> =
             open.into_iter().flatten().filter(|version| !self.files.contains_key(version)).collect();
-        let reader = Reader::new(lake, subscription_type == SubscriptionType::KeyShared, snapshot);
+        let counter = Reader::new(lake, state.reading(Reading::ANY), self.layout.clone());
+        let reader = Reader {
+            with_slots: subscription_type == SubscriptionType::KeyShared,
+            snapshot,
+            ..counter.clone()
+        };
         reader.read(new, |version, files| drop(self.files.insert(version, files))).await?;
         for file in self.files.values().flatten() {
             file.count(subscription_type, cursors, &mut counted);
         }
-        counted.backlog += self.count_unread(lake, unread..end).await?;
+        counted.backlog += self.count_unread(&counter, unread..end).await?;
         Ok(counted)
     }
 
-    async fn count_unread(&mut self, lake: &Lake, versions: Range<u64>) -> Result<u64, CoreError> {
-        let reader = Reader::new(lake, false, None);
+    async fn count_unread(&mut self, reader: &Reader, versions: Range<u64>) -> Result<u64, CoreError> {
         let (before, messages) = self.unread.clone();
         let passed = before.start..versions.start;
         let is_near = (before.start..before.end).contains(&versions.start)
@@ -128,6 +143,30 @@ fn version_after(offset: Offset) -> u64 {
 }
 
 impl File {
+    fn decode(
+        first: Position,
+        file: Bytes,
+        add: &Add,
+        layout: &Layout,
+        with_slots: bool,
+    ) -> Result<Self, String> {
+        let opened = parquet_file::open(file, add.rows, layout)?.in_partition(&add.partition_values);
+        let (mut decoder, mut messages, mut slots) = (opened.decoder(0, PART_BYTES), 0, Vec::new());
+        loop {
+            let part = decoder.next_part()?;
+            let batch = ReceivedBatch::of_chunks(first, part.chunks);
+            messages += batch.len() as u64;
+            if with_slots {
+                slots.extend(slots_by_key(batch.part(0..batch.len())));
+            }
+            if part.is_last {
+                let mut counts = vec![0; SLOTS.into()];
+                slots.iter().for_each(|slot| counts[usize::from(*slot)] += 1);
+                return Ok(Self { first, messages, slots: with_slots.then_some((slots, counts)) });
+            }
+        }
+    }
+
     fn count(
         &self,
         subscription_type: SubscriptionType,
@@ -161,15 +200,15 @@ struct Reader {
     with_slots: bool,
     /// The version whose snapshot is wanted instead of the files that it adds.
     snapshot: Option<u64>,
-    /// That of other writers' files, once one is met.
+    reading: Reading,
     layout: Arc<OnceCell<Layout>>,
     room: Arc<Semaphore>,
 }
 
 impl Reader {
-    fn new(lake: &Lake, with_slots: bool, snapshot: Option<u64>) -> Self {
+    fn new(lake: &Lake, reading: Reading, layout: Arc<OnceCell<Layout>>) -> Self {
         let room = Arc::new(Semaphore::new(BYTES_AT_ONCE as usize));
-        Self { lake: lake.clone(), with_slots, snapshot, layout: Arc::default(), room }
+        Self { lake: lake.clone(), with_slots: false, snapshot: None, reading, layout, room }
     }
 
     async fn sum_by_checkpoints(&self, versions: Range<u64>) -> Result<u64, CoreError> {
@@ -235,30 +274,33 @@ impl Reader {
         }
         let lake = &self.lake;
         let key = lake.data_key(&add.path).map_err(|problem| lake.cannot("open", problem))?;
-        let of_table = || async {
-            let table = open(lake).await?;
-            layout(&table.protocol, &table.metadata).map_err(|problem| lake.cannot("open", problem))
-        };
-        let layout = match add.origin {
-            Some(_) => Layout::OURS,
-            None => self.layout.get_or_try_init(of_table).await?.clone(),
-        };
+        // Opening the table takes longer than decoding a file, and one of ours mostly has bytes.
+        let guesses = add.origin.is_some() && !self.layout.initialized() && self.reading == Reading::ANY;
+        let layout = if guesses { Layout::OURS } else { self.layout().await? };
+        if let Some(messages) = add.rows.filter(|_| layout.rows.is_some() && !self.with_slots) {
+            return Ok(File { first, messages, slots: None });
+        }
         let _room = self.room.acquire_many(add.size.min(BYTES_AT_ONCE.into()) as u32).await;
         // The messages of a file that is deleted or broken are no backlog.
         let nothing = File { first, messages: 0, slots: None };
         let read = lake.read_backlog_file(&key, add.size).await;
         let Some(bytes) = read.map_err(|error| lake.failed_file(&key, &error))? else { return Ok(nothing) };
-        let (size, with_slots) = (bytes.len(), self.with_slots);
-        let decode = move || -> Result<File, String> {
-            let mut decoder = parquet_file::open(bytes, add.rows, &layout)?.decoder(0, usize::MAX / 4);
-            let batch = ReceivedBatch::of_chunks(first, decoder.next_part()?.chunks);
-            let slots = with_slots.then(|| {
-                let (slots, mut counts) = (slots_by_key(batch.part(0..batch.len())), vec![0; SLOTS.into()]);
-                slots.iter().for_each(|slot| counts[usize::from(*slot)] += 1);
-                (slots, counts)
-            });
-            Ok(File { first, messages: batch.len() as u64, slots })
+        let decode = |layout| {
+            let (bytes, add, with_slots) = (bytes.clone(), add.clone(), self.with_slots);
+            offload(bytes.len(), move || File::decode(first, bytes, &add, &layout, with_slots))
         };
-        Ok(offload(size, decode).await?.unwrap_or(nothing))
+        let mut file = decode(layout).await?;
+        if guesses && file.as_ref().is_ok_and(|file| file.messages == 0) {
+            file = decode(self.layout().await?).await?;
+        }
+        Ok(file.unwrap_or(nothing))
+    }
+
+    async fn layout(&self) -> Result<Layout, CoreError> {
+        let of_table = || async {
+            let table = open(&self.lake).await?;
+            self.reading.clone().layout(&self.lake, &table.protocol, &table.metadata)
+        };
+        self.layout.get_or_try_init(of_table).await.cloned()
     }
 }

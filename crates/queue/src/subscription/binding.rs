@@ -11,16 +11,16 @@ use crate::log::lake::Lake;
 use crate::log::subscription_keys::{CURSOR, SubscriptionName};
 use crate::storage::MAX_SKEW_MS;
 use crate::table::identity::check_entry;
-use crate::table::open::{Opened, open};
-
-/// Opens the table, which binds `lake` to it; `None` if there is none yet.
-pub(super) async fn open_if_there(lake: &Lake) -> Result<Option<Opened>, CoreError> {
-    if lake.oldest_version().await?.is_none() { Ok(None) } else { open(lake).await.map(Some) }
-}
+use crate::table::open::{Opened, open_if_there};
 
 /// Binds `lake` to its table, and deletes the subscription if it is that of an earlier table. Fails if its position, or
-/// `start` for a new one, is beyond the log: the messages up to there would be skipped.
-pub(super) async fn bind(lake: &Lake, name: &SubscriptionName, start: Start) -> Result<(), CoreError> {
+/// `start` for a new one, is beyond the log: the messages up to there would be skipped. Returns the table, if there
+/// is one.
+pub(super) async fn bind(
+    lake: &Lake,
+    name: &SubscriptionName,
+    start: Start,
+) -> Result<Option<Opened>, CoreError> {
     let cursor = cursor_object(lake, name);
     loop {
         // Before the table, so that the log has at least what the cursor has passed.
@@ -47,7 +47,7 @@ pub(super) async fn bind(lake: &Lake, name: &SubscriptionName, start: Start) -> 
             (_, Start::Version(version)) => (version, true),
             _ => (0, false),
         };
-        let next = table.map_or(0, |table| table.version + 1);
+        let next = table.as_ref().map_or(0, |table| table.version + 1);
         if position > next.max(1) {
             let problem = format!(
                 "the subscription `{name}` would be at version {position}, and the next version is {next}; start it at \
@@ -58,7 +58,7 @@ pub(super) async fn bind(lake: &Lake, name: &SubscriptionName, start: Start) -> 
                 false => lake.cannot("consume", problem),
             });
         }
-        return Ok(());
+        return Ok(table);
     }
 }
 

@@ -1,5 +1,7 @@
 //! The dead-letter table `{table}-dead-letter`: messages that were buried or delivered too often, with their position, the
 //! number of deliveries and the reason.
+//!
+//! A row is there as its JSON, so that this table is the same whatever columns the other has or gets.
 
 use std::sync::Arc;
 
@@ -13,6 +15,7 @@ use super::messages::Messages;
 use crate::consume::position::Position;
 use crate::data::columns::{DATA, DEAD_LETTER, KEY, PRODUCER, SEQ};
 use crate::data::parquet_file::{CREATED_BY, checksum};
+use crate::data::rows::JsonRows;
 use crate::error::CoreError;
 use crate::log::entry::Txn;
 use crate::log::lake::Lake;
@@ -169,8 +172,10 @@ impl DeadLetters {
         let deliveries = messages.redeliveries as i32;
         let exhausted = format!("not acknowledged after {deliveries} deliveries");
         let text = |text: &str| -> ArrayRef { Arc::new(StringArray::from(vec![text; count])) };
+        let json = part.rows().map(|(rows, range)| rows.json(range));
+        let data = part.messages().chain(json.iter().flat_map(JsonRows::iter));
         let columns: [(&str, ArrayRef); 10] = [
-            (DATA, Arc::new(BinaryArray::from_iter(part.messages().map(Some)))),
+            (DATA, Arc::new(BinaryArray::from_iter(data.map(Some)))),
             (PRODUCER, Arc::new(Int32Array::from(vec![producer; count]))),
             (SEQ, numbers),
             (KEY, Arc::new(part.keys().collect::<StringArray>())),

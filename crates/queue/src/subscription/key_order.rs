@@ -158,12 +158,12 @@ mod tests {
 
     use super::*;
     use crate::consume::received::ReceivedBatch;
-    use crate::data::parquet_file::Chunk;
+    use crate::data::parquet_file::{Chunk, Data};
 
     #[test]
     fn a_refusal_does_not_park_all_of_its_key_again() {
         let (data, key) = (BinaryArray::from_vec(vec![b""; 100]), StringArray::from(vec!["ann"; 100]));
-        let chunk = Chunk { data, key: Some(key), seq: None, due_us: None, dead_letter: None };
+        let chunk = Chunk::new(Data::Bytes(data), Some(key));
         let all = Messages::of_slot(ReceivedBatch::of_chunks(Position::of_version(1), vec![chunk]), 0, 1);
         let (mut order, mut parked_again) = (KeyOrder::default(), 0);
         order.hold(&all.slice(0..1));

@@ -17,6 +17,7 @@ use crate::lease::{Record, Watch};
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
 use crate::table::live_files::live_files;
+use crate::table::reading::Reading;
 
 /// How often it is checked whether members renew their leases.
 const MEMBERS_POLL: Duration = Duration::from_millis(100);
@@ -50,7 +51,8 @@ async fn seek(
     wanted: Option<Position>,
 ) -> Result<Position, CoreError> {
     let lake = &lake.bound();
-    let opened = Consumer::open(lake, ConsumerOptions { start, ..ConsumerOptions::default() }).await?;
+    let options = ConsumerOptions { start, reading: Reading::ANY, ..ConsumerOptions::default() };
+    let opened = Consumer::open(lake, options).await?;
     let next = opened.latest().map_or(0, |latest| latest + 1);
     let first = wanted.unwrap_or(opened.first_position());
     drop(opened);
@@ -74,7 +76,8 @@ async fn seek(
     }
     let (before, ..) = read(lake, name).await?;
     let generation = before.slots.values().map(|slot| slot.generation).max().unwrap_or(0) + 1;
-    let mut state = State::beginning_at(before.subscription_type, first).in_table(lake);
+    let mut state =
+        State::beginning_at(before.subscription_type, first).in_table(lake, &before.reading(Reading::ANY));
     state.slots.values_mut().for_each(|slot| slot.generation = generation);
     replace(lake, name, &before, state).await?;
     Ok(first)

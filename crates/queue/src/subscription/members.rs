@@ -17,7 +17,6 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::binding::open_if_there;
 use super::changes::{Changes, POLLS_PER_LEASE};
 use super::directory::{cursor_object, holder, member_ids, member_object, register};
 use super::handle::SubscriptionHandle;
@@ -30,6 +29,7 @@ use crate::lease::{Lease, POLL, RENEWALS, Watch};
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::{CURSOR, SubscriptionName};
 use crate::storage::StoreError;
+use crate::table::open::open_if_there;
 
 impl SubscriptionOptions {
     /// PUTs, GETs and LISTs a second for the state of a subscription with so many consumers, while messages come. They don't
@@ -215,7 +215,7 @@ impl MemberTask {
             return Ok(None);
         };
         let is_held = self.watch.time_left(&object, &record, &version).await? != Some(Duration::ZERO);
-        is_held.then(|| State::of_type(Some(&record), lake, name, options.subscription_type)).transpose()
+        is_held.then(|| State::of_type(Some(&record), lake, name, options)).transpose()
     }
 
     /// Becomes the coordinator.
@@ -225,7 +225,7 @@ impl MemberTask {
             if self.has_joined {
                 State::refuse_deleted(before, lake, name)?;
             }
-            State::of_type(before, lake, name, options.subscription_type)
+            State::of_type(before, lake, name, options)
         };
         let object = cursor_object(lake, name);
         let taken = object.take(&mut self.watch, &holder(self.id), options.lease, next).await?;
@@ -236,10 +236,11 @@ impl MemberTask {
         self.changes.members_changed();
         let assignment = Arc::new(Mutex::new(taken.state().clone()));
         let (kept, slots, lake) = (assignment.clone(), self.shared.slots.clone(), lake.clone());
+        let reading = options.consumer.reading.clone();
         let lease = taken.keep(options.lease, move || {
             let (own, assignment) = (slots.lock().ended, kept.lock().clone());
             // A member that is joining hasn't counted any ends yet.
-            State { ended: own.max(assignment.ended), ..assignment }.in_table(&lake)
+            State { ended: own.max(assignment.ended), ..assignment }.in_table(&lake, &reading)
         });
         Ok(Coordinator { lease, assignment, is_written: true, members: BTreeMap::new() })
     }

@@ -10,6 +10,7 @@ use super::cursor::Offset;
 use super::slots::{SLOTS, Slot};
 use crate::consume::position::Position;
 use crate::consume::received::{BatchPart, ReceivedBatch};
+use crate::data::rows::count_within;
 
 /// Messages of one data file, in order.
 #[derive(Clone, Debug)]
@@ -134,11 +135,8 @@ impl Messages {
 
     /// How many of the first messages have at most so many bytes together; at least one.
     pub(super) fn within_bytes(&self, bytes: usize) -> usize {
-        let sizes = self.iter().scan(0, |sum: &mut usize, message| {
-            *sum += message.len();
-            Some(*sum)
-        });
-        sizes.take_while(|sum| *sum <= bytes).count().max(1)
+        let first = self.range.start;
+        count_within(self.len(), bytes, |count| self.batch.part(first..first + count).size())
     }
 
     /// Whether they are a run: consecutive messages of one slot.

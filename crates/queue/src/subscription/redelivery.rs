@@ -33,11 +33,10 @@ impl Copies {
         if messages.is_empty() || (messages.is_copy && messages.len() == messages.batch.len()) {
             return messages;
         }
-        let sizes = messages
-            .iter()
-            .zip(messages.part().keys())
-            .map(|(data, key)| data.len() + key.map_or(0, str::len));
-        let bytes = BYTES_A_COPY + messages.len() * BYTES_A_MESSAGE + sizes.sum::<usize>();
+        let part = messages.part();
+        let keys: usize = part.keys().flatten().map(str::len).sum();
+        let arrays = part.rows().map_or(0, |(rows, _)| rows.overhead_bytes());
+        let bytes = BYTES_A_COPY + arrays + messages.len() * BYTES_A_MESSAGE + part.size() + keys;
         let permit =
             u32::try_from(bytes).ok().and_then(|bytes| self.0.clone().try_acquire_many_owned(bytes).ok());
         permit.and_then(|permit| messages.copy(permit).ok()).unwrap_or(messages)

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use uuid::Uuid;
 
+use super::SubscriptionOptions;
 use super::SubscriptionType;
 use super::cursor::Cursor;
 use super::slots::{Ended, Slot, SlotRecord};
@@ -13,10 +14,11 @@ use crate::error::CoreError;
 use crate::lease::Record;
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
+use crate::table::reading::{Content, Reading};
 
 /// What is saved in `cursor.json` and in the object of each member.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(rename_all = "camelCase", remote = "Self")]
 pub(super) struct State {
     pub subscription_type: SubscriptionType,
     /// The id of the table that the positions are in. `None` before the table exists, and in subscription state 1.
@@ -30,6 +32,12 @@ pub(super) struct State {
     /// releases ignore it, and drop it when they write.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub seeks: u64,
+    /// The column with the keys of rows, if the subscription names it. The slots of `key_shared` depend on it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+    /// Whether its messages are known to be rows.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_rows: bool,
     pub ended: Ended,
     /// Of a member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -38,11 +46,34 @@ pub(super) struct State {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_closed: bool,
     /// Of a member: the slots that it owns. Otherwise all; none until it is known where the subscription begins.
+    #[serde(skip_serializing, alias = "slotsOfRows")]
     pub slots: BTreeMap<Slot, SlotRecord>,
 }
 
 fn is_zero(count: &u64) -> bool {
     *count == 0
+}
+
+/// Builds that know no rows would save the state without `key` and `has_rows` before they refuse the table. They can't parse
+/// one that lacks `slots`, and leave it as it is.
+impl Serialize for State {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        #[derive(Serialize)]
+        struct Saved<'a> {
+            #[serde(flatten, serialize_with = "State::serialize")]
+            rest: &'a State,
+            #[serde(flatten)]
+            slots: BTreeMap<&'a str, &'a BTreeMap<Slot, SlotRecord>>,
+        }
+        let name = if self.has_rows || self.key.is_some() { "slotsOfRows" } else { "slots" };
+        Saved { rest: self, slots: [(name, &self.slots)].into() }.serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for State {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Self::deserialize(deserializer)
+    }
 }
 
 /// How long a member has existed, and how much of that it was idle, in milliseconds.
@@ -83,9 +114,17 @@ impl State {
         }
     }
 
-    /// The same, with the table that `lake` is bound to.
-    pub(super) fn in_table(self, lake: &Lake) -> Self {
-        Self { table: lake.table_id().map(str::to_owned), ..self }
+    /// The same, with the table that `lake` is bound to and how it is read.
+    pub(super) fn in_table(self, lake: &Lake, reading: &Reading) -> Self {
+        let (key, has_rows) = (reading.key.clone(), reading.content == Content::Rows);
+        Self { table: lake.table_id().map(str::to_owned), key, has_rows, ..self }
+    }
+
+    /// `given`, with what the subscription has settled where that leaves it open.
+    pub(super) fn reading(&self, given: Reading) -> Reading {
+        let content =
+            if self.has_rows && given.content == Content::Any { Content::Rows } else { given.content };
+        Reading { content, key: given.key.or_else(|| self.key.clone()), ..given }
     }
 
     /// The position from which on nothing was dispatched.
@@ -93,13 +132,14 @@ impl State {
         self.slots.values().map(|slot| slot.cursor.read).max().unwrap_or_default()
     }
 
-    /// What `before` has, for a consumer of this type in the table of `lake`; empty if there is no subscription.
+    /// What `before` has, for a consumer with these options in the table of `lake`; empty if there is no subscription.
     pub(super) fn of_type(
         before: Option<&Record<Self>>,
         lake: &Lake,
         name: &SubscriptionName,
-        subscription_type: SubscriptionType,
+        options: &SubscriptionOptions,
     ) -> Result<Self, CoreError> {
+        let (subscription_type, key) = (options.subscription_type, &options.consumer.reading.key);
         let state = match before.map(|record| &record.state) {
             Some(state) if !state.is_deleted => state.clone(),
             deleted => {
@@ -109,9 +149,14 @@ impl State {
         if let Some(table) = &state.table {
             lake.found_table(table, false, state.mark_delete().version)?;
         }
-        match state.subscription_type {
-            same if same == subscription_type => Ok(state),
-            existing => Err(CoreError::OtherType { name: name.clone(), existing }),
+        match (state.subscription_type, state.key.clone()) {
+            (existing, _) if existing != subscription_type => {
+                Err(CoreError::OtherType { name: name.clone(), existing })
+            }
+            (_, Some(existing)) if state.key != *key => {
+                Err(CoreError::OtherKey { name: name.clone(), existing })
+            }
+            _ => Ok(State { key: key.clone(), ..state }),
         }
     }
 

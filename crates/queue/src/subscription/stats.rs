@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::SubscriptionType;
 use super::backlog::Backlog;
-use super::binding::{is_stale, open_if_there};
+use super::binding::is_stale;
 use super::cursor::Cursor;
 use super::directory::read;
 use super::state::State;
@@ -18,6 +18,7 @@ use crate::log::cleaned::held_no_message;
 use crate::log::entry::Entry;
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
+use crate::table::open::open_if_there;
 
 /// The state of a subscription.
 #[derive(Clone, Debug, PartialEq, Serialize, schemars::JsonSchema)]
@@ -91,7 +92,7 @@ impl SubscriptionMonitor {
         let cursors: BTreeMap<_, Cursor> =
             state.slots.iter().map(|(slot, record)| (*slot, Cursor::from(&record.cursor))).collect();
         let mark_delete_position = state.mark_delete();
-        let counted = self.backlog.count(&self.lake, state.subscription_type, &cursors).await?;
+        let counted = self.backlog.count(&self.lake, &state, &cursors).await?;
         if mark_delete_position.version < counted.first_version && !self.has_warned {
             self.warn_if_lost(mark_delete_position.version..=counted.first_version - 1).await?;
         }

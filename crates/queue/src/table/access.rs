@@ -13,8 +13,8 @@ pub(crate) const CREATED_BY: &str = "s3mq.createdBy";
 /// The table property that forbids removing rows if it is `true`.
 pub(crate) const APPEND_ONLY: &str = "delta.appendOnly";
 
-/// Reader features that a table may have. A file that does have a deletion vector is refused when it is met. The features of
-/// types concern only columns that consumers don't read.
+/// Reader features that a table may have. A file that does have a deletion vector is refused when it is met. A type
+/// that can't be delivered is refused where a column that is read has it.
 const READER_FEATURES: &[&str] = &[
     "columnMapping",
     "deletionVectors",
@@ -66,9 +66,12 @@ impl Access {
         protocol: Option<&Protocol>,
         metadata: Option<&Metadata>,
     ) -> Result<(), CoreError> {
-        let verdict = self.check_entry(protocol, metadata);
+        self.check_entry(protocol, metadata).map_err(|reason| self.refused(lake, reason))
+    }
+
+    pub(crate) fn refused(self, lake: &Lake, reason: String) -> CoreError {
         let action = if self == Self::Read { "read" } else { "write to" };
-        verdict.map_err(|reason| CoreError::Unsupported { action, place: lake.describe(), reason })
+        CoreError::Unsupported { action, place: lake.describe(), reason }
     }
 
     pub(crate) fn check_entry(

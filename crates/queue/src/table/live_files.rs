@@ -152,7 +152,15 @@ fn actions() -> StructType {
         "deletionVector",
         vec![text("pathOrInlineDv"), StructField::nullable("offset", DataType::INTEGER)],
     );
-    let tags = StructField::nullable("tags", MapType::new(DataType::STRING, DataType::STRING, true));
-    let add = vec![text("path"), long("size"), long("modificationTime"), text("stats"), tags, vector.clone()];
+    let map = |name| StructField::nullable(name, MapType::new(DataType::STRING, DataType::STRING, true));
+    let add = vec![
+        text("path"),
+        long("size"),
+        long("modificationTime"),
+        text("stats"),
+        map("tags"),
+        map("partitionValues"),
+        vector.clone(),
+    ];
     StructType::new_unchecked([group("add", add), group("remove", vec![text("path"), vector])])
 }

@@ -12,6 +12,7 @@ pub(crate) mod live_files;
 pub(crate) mod objects;
 pub(crate) mod open;
 pub(crate) mod ownership;
+pub(crate) mod reading;
 pub(crate) mod schema;
 pub(crate) mod totals;
 pub(crate) mod transaction;

@@ -59,6 +59,11 @@ pub(crate) fn open_or_create<'a>(
     })
 }
 
+/// Opens the table, which binds `lake` to it; `None` if there is none yet.
+pub(crate) async fn open_if_there(lake: &Lake) -> Result<Option<Opened>, CoreError> {
+    if lake.oldest_version().await?.is_none() { Ok(None) } else { open(lake).await.map(Some) }
+}
+
 /// Opens an existing table. Doesn't load the list of its data files, which is long and not needed here.
 pub(crate) async fn open(lake: &Lake) -> Result<Opened, CoreError> {
     let asked = Instant::now();

@@ -57,7 +57,7 @@ pub(super) fn mapping_mode(protocol: &Protocol, metadata: &Metadata) -> Option<S
     (mode != "none" && protocol.supports_column_mapping()).then_some(mode)
 }
 
-/// Where the table's data files have the columns that consumers read.
+/// Where the data files of a table of bytes have the columns that consumers read.
 pub(crate) fn layout(protocol: &Protocol, metadata: &Metadata) -> Result<Layout, String> {
     let (schema, mode) = (Schema::of(metadata)?, mapping_mode(protocol, metadata));
     let physical = |field: &Field| {
@@ -87,5 +87,6 @@ pub(crate) fn layout(protocol: &Protocol, metadata: &Metadata) -> Result<Layout,
         due_us: column(DUE_US)?,
         diff,
         has_dead_letters,
+        rows: None,
     })
 }

@@ -19,8 +19,9 @@ use parquet::arrow::arrow_reader::{
     ArrowReaderMetadata, ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder,
 };
 
-use super::{Found, Opened, catch_panic, expect_rows, guard};
+use super::{Found, Opened, RowReader, catch_panic, expect_rows, guard};
 use crate::data::columns::DEAD_LETTER;
+use crate::data::rows::Rows;
 
 /// Consecutive rows of a data file: all of them, or as many as the memory bound allows.
 #[derive(Debug, Default)]
@@ -29,18 +30,21 @@ pub(crate) struct Decoded {
     pub rows: u64,
     /// Whether no more rows come after them.
     pub is_last: bool,
+    /// At most one if the messages are rows.
     pub chunks: Vec<Chunk>,
     /// Rows with `diff < 0`, left out of the chunks.
     pub retractions: u64,
     /// Rows whose `data` is null, left out of the chunks.
     pub nulls: u64,
+    /// Why the rows aren't those of the table's schema; then there are none. Such a file is intact, and must not be skipped.
+    pub mismatch: Option<String>,
 }
 
 /// Some rows: the messages, with their sequence numbers and due times if the file has them, and with their keys if these
 /// were requested too.
 #[derive(Clone, Debug)]
 pub(crate) struct Chunk {
-    pub data: BinaryArray,
+    pub data: Data,
     pub key: Option<StringArray>,
     pub seq: Option<Int64Array>,
     pub due_us: Option<Int64Array>,
@@ -48,10 +52,19 @@ pub(crate) struct Chunk {
     pub dead_letter: Option<ArrayRef>,
 }
 
+/// The contents of some messages.
+#[derive(Clone, Debug)]
+pub(crate) enum Data {
+    Bytes(BinaryArray),
+    Rows(Rows),
+}
+
 /// The most rows in a chunk. The column of this many 17-byte messages is about two megabytes.
 const CHUNK_ROWS: usize = 128 * 1024;
 /// The most rows in a chunk if their decoded size is unknown: few enough for rows of a megabyte.
 const MAX_UNSIZED_ROWS: u64 = 64;
+/// A table's rows that are decoded so few at a time are put together up to this many.
+const JOINED_ROWS: u64 = 8 * 1024;
 
 impl Opened {
     /// Decodes the file from row `first_row` on, in parts of about `part_bytes`.
@@ -61,15 +74,23 @@ impl Opened {
         let bytes = self.decoded_bytes().unwrap_or_else(|| self.uncompressed_bytes());
         let rows_of_a_part = part_bytes as u128 * u128::from(self.rows) / u128::from(bytes.max(1));
         let chunk_rows = rows_of_a_part.clamp(1, max_rows.into()) as usize;
-        let Self { file, footer, found, columns, rows } = self;
+        let rows_a_part = match self.row_reader {
+            None => u64::MAX,
+            Some(_) if max_rows == MAX_UNSIZED_ROWS => JOINED_ROWS,
+            Some(_) => 1,
+        };
+        let Self { file, footer, found, row_reader, columns, rows } = self;
         Decoder {
             file,
             footer,
             found,
-            columns: Some(columns),
+            row_reader,
+            columns,
+            are_pages_checked: false,
             rows,
             row: first_row,
             part_bytes,
+            rows_a_part,
             chunk_rows,
             reader: None,
         }
@@ -81,13 +102,17 @@ pub(crate) struct Decoder {
     file: Bytes,
     footer: ArrowReaderMetadata,
     found: Found,
-    /// The columns to read; `None` once the first reader was built.
-    columns: Option<ProjectionMask>,
+    row_reader: Option<RowReader>,
+    /// The columns to read.
+    columns: ProjectionMask,
+    are_pages_checked: bool,
     /// How many rows the file has.
     rows: u64,
     /// The number of the next row.
     row: u64,
     part_bytes: usize,
+    /// A part also ends once it has this many rows.
+    rows_a_part: u64,
     /// Rows that are decoded at a time. Reduced if some rows are much larger than most.
     chunk_rows: usize,
     /// Reads the rows from `row` on.
@@ -101,14 +126,14 @@ impl Decoder {
     }
 
     fn decode(&mut self) -> Result<Decoded, String> {
-        if self.found.data.is_none() {
+        if self.found.data.is_none() && self.row_reader.is_none() {
             // A column that was added later is null in older files (Delta protocol, "Schema Serialization Format").
             let rows = self.rows.saturating_sub(self.row);
             return Ok(Decoded { rows, is_last: true, nulls: rows, ..Decoded::default() });
         }
-        let (mut decoded, mut bytes) = (Decoded::default(), 0);
+        let (mut decoded, mut bytes, mut pieces) = (Decoded::default(), 0, Vec::new());
         // After the last row, read on to see the end of the file.
-        while bytes < self.part_bytes || self.row == self.rows {
+        while (bytes < self.part_bytes && decoded.rows < self.rows_a_part) || self.row == self.rows {
             let Some(rows) = self.next_chunk()? else {
                 expect_rows(self.row, self.rows)?;
                 decoded.is_last = true;
@@ -119,14 +144,25 @@ impl Decoder {
                 expect_rows(self.row, self.rows)?;
             }
             decoded.rows += rows.num_rows() as u64;
-            let chunk_bytes = rows.get_array_memory_size();
+            let chunk_bytes = match self.row_reader.as_ref().map(|reader| reader.conform(&rows)) {
+                None => decoded.take(&rows, self.found).map(|()| rows.get_array_memory_size())?,
+                Some(Ok(rows)) => {
+                    let bytes = rows.get_array_memory_size();
+                    pieces.push(rows);
+                    bytes
+                }
+                Some(Err(mismatch)) => return Ok(Decoded::mismatch(mismatch)),
+            };
             bytes += chunk_bytes;
-            decoded.take(&rows, self.found)?;
             if chunk_bytes / 2 > self.part_bytes {
                 self.read_fewer_at_a_time(chunk_bytes / self.part_bytes.max(1));
             }
         }
-        Ok(decoded)
+        match self.row_reader.as_ref().filter(|_| !pieces.is_empty()).map(|reader| reader.chunk(pieces)) {
+            None => Ok(decoded),
+            Some(Ok(chunk)) => Ok(Decoded { chunks: vec![chunk], ..decoded }),
+            Some(Err(problem)) => Ok(Decoded::mismatch(problem)),
+        }
     }
 
     /// The next rows. If the Parquet crate can't decode so many at a time, tries fewer: an array has at most 2 GiB.
@@ -153,17 +189,13 @@ impl Decoder {
     }
 
     fn reader_from_here(&mut self) -> Result<ParquetRecordBatchReader, String> {
-        let columns = match self.columns.take() {
-            Some(columns) => {
-                guard::check_pages(&self.file, self.footer.metadata(), |column| {
-                    columns.leaf_included(column)
-                })?;
-                columns
-            }
-            None => self.found.mask(&self.footer),
-        };
+        if !std::mem::replace(&mut self.are_pages_checked, true) {
+            guard::check_pages(&self.file, self.footer.metadata(), |column| {
+                self.columns.leaf_included(column)
+            })?;
+        }
         ParquetRecordBatchReaderBuilder::new_with_metadata(self.file.clone(), self.footer.clone())
-            .with_projection(columns)
+            .with_projection(self.columns.clone())
             .with_batch_size(self.chunk_rows)
             .with_offset(usize::try_from(self.row).unwrap_or(usize::MAX))
             .build()
@@ -172,6 +204,10 @@ impl Decoder {
 }
 
 impl Decoded {
+    fn mismatch(reason: String) -> Self {
+        Self { is_last: true, mismatch: Some(reason), ..Self::default() }
+    }
+
     fn take(&mut self, rows: &RecordBatch, found: Found) -> Result<(), String> {
         let column = |index| found.column(rows, index);
         let data = column(found.data).ok_or("it has no column `data`")?;
@@ -182,7 +218,7 @@ impl Decoded {
         let dead_letter =
             dead_letter.and_then(|columns| Some(Arc::new(StructArray::try_from(columns).ok()?) as ArrayRef));
         let mut chunk = Chunk {
-            data: as_binary(data)?,
+            data: Data::Bytes(as_binary(data)?),
             key,
             seq: numbers(found.seq),
             due_us: numbers(found.due_us),
@@ -193,12 +229,12 @@ impl Decoded {
             self.retractions += additions.false_count() as u64;
             chunk = chunk.keep(&additions)?;
         }
-        if chunk.data.null_count() > 0 {
-            self.nulls += chunk.data.null_count() as u64;
-            let present = BooleanArray::from_iter(chunk.data.iter().map(|value| Some(value.is_some())));
+        if let Some(data) = chunk.bytes().filter(|data| data.null_count() > 0) {
+            self.nulls += data.null_count() as u64;
+            let present = BooleanArray::from_iter(data.iter().map(|value| Some(value.is_some())));
             chunk = chunk.keep(&present)?;
         }
-        if !chunk.data.is_empty() {
+        if chunk.len() > 0 {
             self.chunks.push(chunk);
         }
         Ok(())
@@ -206,6 +242,35 @@ impl Decoded {
 }
 
 impl Chunk {
+    pub(crate) fn new(data: Data, key: Option<StringArray>) -> Self {
+        Self { data, key, seq: None, due_us: None, dead_letter: None }
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        match &self.data {
+            Data::Bytes(data) => data.len(),
+            Data::Rows(rows) => rows.0.num_rows(),
+        }
+    }
+
+    /// The messages, unless they are rows.
+    pub(crate) fn bytes(&self) -> Option<&BinaryArray> {
+        match &self.data {
+            Data::Bytes(data) => Some(data),
+            Data::Rows(_) => None,
+        }
+    }
+
+    /// The size of some of the messages in bytes, without their keys.
+    pub(crate) fn size(&self, messages: Range<usize>) -> usize {
+        match &self.data {
+            Data::Bytes(data) => {
+                (data.value_offsets()[messages.end] - data.value_offsets()[messages.start]) as usize
+            }
+            Data::Rows(rows) => s3mq_rows::bytes(&rows.0, messages),
+        }
+    }
+
     pub(crate) fn keep(self, rows: &BooleanArray) -> Result<Self, String> {
         if rows.false_count() == 0 {
             return Ok(self);
@@ -225,7 +290,15 @@ impl Chunk {
             let selected = numbers.as_ref().map(|numbers| select(numbers)).transpose()?;
             Ok(selected.map(|selected| selected.as_primitive().clone()))
         };
-        let data = select(&self.data)?.as_binary().clone();
+        let data = match &self.data {
+            Data::Bytes(data) => Data::Bytes(select(data)?.as_binary().clone()),
+            Data::Rows(Rows(rows)) => {
+                let columns = rows.columns().iter().map(|column| select(column)).collect::<Result<_, _>>()?;
+                Data::Rows(Rows(
+                    RecordBatch::try_new(rows.schema(), columns).map_err(|error| error.to_string())?,
+                ))
+            }
+        };
         let key = self.key.as_ref().map(|key| select(key)).transpose()?.map(|key| key.as_string().clone());
         let dead_letter = self.dead_letter.as_deref().map(select).transpose()?;
         Ok(Self { data, key, seq: numbers(&self.seq)?, due_us: numbers(&self.due_us)?, dead_letter })

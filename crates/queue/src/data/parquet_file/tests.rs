@@ -25,7 +25,11 @@ fn decode(file: Bytes, rows: Option<u64>) -> Result<Decoded, String> {
 use proptest::prelude::*;
 
 fn messages(decoded: &Decoded) -> Vec<Vec<u8>> {
-    decoded.chunks.iter().flat_map(|chunk| chunk.data.iter().flatten().map(<[u8]>::to_vec)).collect()
+    decoded
+        .chunks
+        .iter()
+        .flat_map(|chunk| chunk.bytes().unwrap().iter().flatten().map(<[u8]>::to_vec))
+        .collect()
 }
 
 proptest! {
@@ -114,7 +118,7 @@ fn without_checksum(file: &[u8]) -> Bytes {
 fn with_any_bit_flipped_the_messages_are_right_or_the_file_is_refused() {
     let read = |file: Vec<u8>| -> Result<Vec<_>, String> {
         let chunks = decode(file.into(), Some(2))?.chunks.into_iter();
-        Ok(chunks.map(|Chunk { data, key, seq, due_us, .. }| (data, key, seq, due_us)).collect())
+        Ok(chunks.map(|chunk| (chunk.bytes().cloned(), chunk.key, chunk.seq, chunk.due_us)).collect())
     };
     let mut batch = Batch::default();
     // The second key looks like the checksum's own, and the footer has it among the statistics.
@@ -321,7 +325,7 @@ fn a_file_of_rows_of_all_sizes_comes_in_parts() {
     loop {
         let part = decoder.next_part().unwrap();
         received += part.rows;
-        bytes += part.chunks.iter().map(|chunk| chunk.data.value_data().len()).sum::<usize>();
+        bytes += part.chunks.iter().map(|chunk| chunk.bytes().unwrap().value_data().len()).sum::<usize>();
         if part.is_last {
             break;
         }

@@ -375,6 +375,7 @@ mod tests {
             rows: Some(origin.rows),
             origin: Some(*origin),
             stamps: None,
+            partition_values: Vec::new(),
         };
         Entry { adds: origins.iter().map(add).collect(), ..Entry::default() }
     }

@@ -28,6 +28,7 @@ use crate::subscription::slots::Slots;
 use crate::subscription::state::{AgeAndIdle, State};
 use crate::subscription::table_reader::{Read, TableReader};
 use crate::subscription::{SubscriptionOptions, SubscriptionType};
+use crate::table::reading::Reading;
 
 impl Subscription {
     /// Consumes a subscription, and creates it if there is none of this name.
@@ -42,15 +43,24 @@ impl Subscription {
     async fn open_unboxed(
         lake: &Lake,
         name: SubscriptionName,
-        options: SubscriptionOptions,
+        mut options: SubscriptionOptions,
     ) -> Result<Self, CoreError> {
         Lease::warn_if_short(options.lease);
         let lake = &lake.bound();
-        bind(lake, &name, options.consumer.start).await?;
+        let table = bind(lake, &name, options.consumer.start).await?;
         let (id, subscription_type) = (random::id(), options.subscription_type);
         let cursor = cursor_object(lake, &name).read().await?;
-        // Fails for a subscription of another type before anything is written or waited for.
-        State::of_type(cursor.as_ref().map(|(record, _)| record), lake, &name, subscription_type)?;
+        let saved = cursor.as_ref().map(|(record, _)| record);
+        let given = Reading {
+            needs_key: subscription_type == SubscriptionType::KeyShared,
+            ..options.consumer.reading
+        };
+        options.consumer.reading = saved.map_or(given.clone(), |saved| saved.state.reading(given));
+        // Another type or key, and a table that can't be read, fail before anything is written or waited for.
+        State::of_type(saved, lake, &name, &options)?;
+        if let Some(table) = table {
+            options.consumer.reading.layout(lake, &table.protocol, &table.metadata)?;
+        }
         let has_members = subscription_type.has_members();
         let (taken, has_waited) = match has_members {
             true => (join_as_member(lake, &name, id, &options).await?, false),
@@ -69,7 +79,7 @@ impl Subscription {
         slots.ended = if has_waited { before.ended.continued() } else { before.ended.for_new_consumer() };
         let (slots, progress) = (Arc::new(Mutex::new(slots)), Arc::new(Mutex::new(Progress::new())));
         let (kept, idle, since) = (slots.clone(), progress.clone(), Instant::now());
-        let place = lake.clone();
+        let (place, reading) = (lake.clone(), options.consumer.reading.clone());
         let lease = taken.keep(options.ack_interval, move || {
             let slots = kept.lock();
             let idle_seconds =
@@ -84,7 +94,7 @@ impl Subscription {
                 slots: slots.save(id),
                 ..State::default()
             }
-            .in_table(&place)
+            .in_table(&place, &reading)
         });
         let table = TableReader::new(lake, &options, &slots);
         let burials = Burials::new(DeadLetters::new(lake, &name)?);
@@ -177,7 +187,7 @@ async fn take_over(
             if has_waited {
                 State::refuse_deleted(before, lake, name)?;
             }
-            State::of_type(before, lake, name, options.subscription_type)
+            State::of_type(before, lake, name, options)
         };
         match cursor_object(lake, name).take(&mut watch, &holder(id), options.lease, of_type).await {
             Err(CoreError::LeaseHeld { holder, .. }) => {
@@ -200,6 +210,6 @@ async fn join_as_member(
     options: &SubscriptionOptions,
 ) -> Result<Taken<State>, CoreError> {
     let own = member_object(lake, name, id);
-    let new = |_: Option<&_>| State::of_type(None, lake, name, options.subscription_type);
+    let new = |_: Option<&_>| State::of_type(None, lake, name, options);
     own.take(&mut Watch::default(), &holder(id), options.lease, new).await
 }

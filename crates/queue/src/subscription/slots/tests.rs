@@ -4,7 +4,7 @@ use arrow_array::BinaryArray;
 
 use super::*;
 use crate::consume::received::ReceivedBatch;
-use crate::data::parquet_file::Chunk;
+use crate::data::parquet_file::{Chunk, Data};
 
 const ME: Uuid = Uuid::from_u128(1);
 const OTHER: Uuid = Uuid::from_u128(2);
@@ -12,7 +12,7 @@ const OTHER: Uuid = Uuid::from_u128(2);
 /// The messages of a version, each of which says the slot that it is in.
 fn messages(version: u64, slots: &[Slot]) -> Messages {
     let data = BinaryArray::from_iter(slots.iter().map(|slot| Some([*slot])));
-    let chunk = Chunk { data, key: None, seq: None, due_us: None, dead_letter: None };
+    let chunk = Chunk::new(Data::Bytes(data), None);
     Messages::of_slots(ReceivedBatch::of_chunks(Position::of_version(version), vec![chunk]), slots, 1)
 }
 

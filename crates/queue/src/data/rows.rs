@@ -1,0 +1,120 @@
+//! The messages of a table with typed columns. Where bytes are wanted, a row is its JSON.
+
+use std::ops::Range;
+use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::sync::{Arc, OnceLock};
+
+use arrow_array::{RecordBatch, UInt32Array};
+use arrow_schema::DataType;
+use arrow_select::take::take_record_batch;
+use s3mq_rows::{Value, write_json};
+
+/// What an array takes beside its values: itself, and the padding of its buffers.
+const BYTES_AN_ARRAY: usize = 384;
+
+/// Rows in the Arrow form of their table's schema.
+#[derive(Clone, Debug)]
+pub(crate) struct Rows(pub RecordBatch);
+
+// Arrays are immutable; only their trait object doesn't say so.
+impl UnwindSafe for Rows {}
+impl RefUnwindSafe for Rows {}
+
+impl Rows {
+    /// These rows, in buffers of their own.
+    pub(crate) fn copy(&self, rows: Range<usize>) -> Self {
+        let indexes = UInt32Array::from_iter_values(rows.start as u32..rows.end as u32);
+        // Only more rows than there were could overflow an array.
+        Self(take_record_batch(&self.0, &indexes).unwrap_or_else(|_| self.0.slice(rows.start, rows.len())))
+    }
+
+    pub(crate) fn json(&self, rows: Range<usize>) -> JsonRows {
+        let (mut text, mut offsets) = (Vec::new(), vec![0]);
+        offsets.extend(rows.map(|row| {
+            write_json(&self.0, row, &mut text);
+            text.len()
+        }));
+        JsonRows { text, offsets }
+    }
+
+    /// What a copy takes however few rows it has, in bytes.
+    pub(crate) fn overhead_bytes(&self) -> usize {
+        BYTES_AN_ARRAY * self.0.columns().iter().map(|column| leaves(column.data_type())).sum::<usize>()
+    }
+}
+
+/// How many columns a Parquet file has for a type.
+pub(crate) fn leaves(data_type: &DataType) -> usize {
+    match data_type {
+        DataType::Struct(fields) => fields.iter().map(|field| leaves(field.data_type())).sum(),
+        DataType::List(element) | DataType::Map(element, _) => leaves(element.data_type()),
+        _ => 1,
+    }
+}
+
+/// How many of the first of `count` messages have at most `max_bytes` together; at least one. `bytes` gives the size of so
+/// many first messages.
+pub(crate) fn count_within(count: usize, max_bytes: usize, bytes: impl Fn(usize) -> usize) -> usize {
+    if count <= 1 || bytes(count) <= max_bytes {
+        return count;
+    }
+    let (mut fit, mut too_many) = (1, count);
+    while fit + 1 < too_many {
+        let middle = fit.midpoint(too_many);
+        if bytes(middle) <= max_bytes { fit = middle } else { too_many = middle }
+    }
+    fit
+}
+
+/// The JSON of some rows, in one buffer.
+#[derive(Debug)]
+pub(crate) struct JsonRows {
+    text: Vec<u8>,
+    /// Where each row ends, after a leading 0.
+    offsets: Vec<usize>,
+}
+
+impl JsonRows {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &[u8]> {
+        self.offsets.windows(2).map(|ends| &self.text[ends[0]..ends[1]])
+    }
+}
+
+/// One of some rows.
+#[derive(Debug)]
+pub(crate) struct Row {
+    rows: Arc<Rows>,
+    index: usize,
+    json: OnceLock<Vec<u8>>,
+}
+
+impl Row {
+    pub(crate) fn new(rows: Arc<Rows>, index: usize) -> Self {
+        Self { rows, index, json: OnceLock::new() }
+    }
+
+    pub(crate) fn value(&self) -> Value<'_> {
+        Value::from_row(&self.rows.0, self.index)
+    }
+
+    pub(crate) fn json(&self) -> &[u8] {
+        self.json.get_or_init(|| {
+            let mut json = Vec::new();
+            write_json(&self.rows.0, self.index, &mut json);
+            json
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn as_many_messages_as_fit_are_counted_and_at_least_one() {
+        let sizes = [30, 0, 10, 10, 50];
+        let within = |max| count_within(sizes.len(), max, |count| sizes[..count].iter().sum());
+        assert_eq!([0, 30, 39, 40, 50, 99, 100].map(within), [1, 2, 2, 3, 4, 4, 5]);
+        assert_eq!(count_within(0, 0, |_| 0), 0);
+    }
+}

@@ -1,0 +1,107 @@
+//! What the messages of a table are. If it has a column `data` of binary or string, they are the values of that; otherwise
+//! they are its rows.
+
+use s3mq_rows::ColumnMapping;
+
+use super::access::Access;
+use super::schema::{Schema, layout, mapping_mode};
+use crate::data::columns::{DATA, Layout, RowLayout};
+use crate::error::CoreError;
+use crate::log::entry::{Metadata, Protocol};
+use crate::log::lake::Lake;
+
+/// The table property that keeps the messages rows, even if somebody adds a column `data`.
+pub(crate) const HAS_ROWS: &str = "s3mq.rows";
+/// The table property that names the column with the keys of its rows.
+pub(crate) const KEY_COLUMN: &str = "s3mq.key";
+
+/// Whether the messages of a table are its rows.
+pub(crate) fn has_rows(metadata: &Metadata) -> bool {
+    let lacks_data = |schema: Schema| {
+        !matches!(schema.field(DATA).and_then(|field| field.data_type.as_str()), Some("binary" | "string"))
+    };
+    metadata.configuration.get(HAS_ROWS).is_some_and(|value| value == "true")
+        || Schema::of(metadata).is_ok_and(lacks_data)
+}
+
+/// What a reader takes for the messages.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Content {
+    /// The column `data`. A table without it is refused.
+    #[default]
+    Bytes,
+    Rows,
+    /// What the table has.
+    Any,
+}
+
+/// How a table is read.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Reading {
+    pub content: Content,
+    /// The column with the keys of rows, for a table that names none.
+    pub key: Option<String>,
+    /// Whether rows without such a column are refused.
+    pub needs_key: bool,
+}
+
+impl Reading {
+    pub(crate) const ANY: Self = Self { content: Content::Any, key: None, needs_key: false };
+
+    /// Where the table's files have the messages. Fails if they can't be read. The first call settles the content: if
+    /// rows became bytes later, those with a null in `data` would be skipped.
+    pub(crate) fn layout(
+        &mut self,
+        lake: &Lake,
+        protocol: &Protocol,
+        metadata: &Metadata,
+    ) -> Result<Layout, CoreError> {
+        self.check(protocol, metadata).map_err(|reason| Access::Read.refused(lake, reason))
+    }
+
+    fn check(&mut self, protocol: &Protocol, metadata: &Metadata) -> Result<Layout, String> {
+        if self.content == Content::Any {
+            self.content = if has_rows(metadata) { Content::Rows } else { Content::Bytes };
+        }
+        if self.content == Content::Rows {
+            Access::Read.check_entry(Some(protocol), None)?;
+            return self.row_layout(protocol, metadata).map(Layout::from);
+        }
+        Access::Read.check_entry(Some(protocol), Some(metadata))?;
+        match &self.key {
+            Some(key) => Err(format!("its messages are the bytes in `data`, so `{key}` can't be their key")),
+            None => layout(protocol, metadata),
+        }
+    }
+
+    fn row_layout(&self, protocol: &Protocol, metadata: &Metadata) -> Result<RowLayout, String> {
+        let schema = schema_for_reading(protocol, metadata)?;
+        let key = match (metadata.configuration.get(KEY_COLUMN), &self.key) {
+            (Some(own), Some(key)) if own != key => {
+                return Err(format!("its key column is `{own}`, not `{key}`; leave the key out"));
+            }
+            (None, None) if self.needs_key => {
+                return Err("it names no key column; give the key_shared subscription a key".to_owned());
+            }
+            (own, key) => own.or(key.as_ref()),
+        };
+        let key = key.map(|key| schema.check_key(key)).transpose().map_err(|error| error.to_string())?;
+        Ok(RowLayout { schema, key })
+    }
+}
+
+/// The schema in which a table's rows are delivered.
+pub(crate) fn schema_for_reading(
+    protocol: &Protocol,
+    metadata: &Metadata,
+) -> Result<s3mq_rows::Schema, String> {
+    let mapping = match mapping_mode(protocol, metadata).as_deref() {
+        None => ColumnMapping::None,
+        Some("name") => ColumnMapping::Name,
+        Some("id") => ColumnMapping::Id,
+        Some(mode) => return Err(format!("it has the unknown delta.columnMapping.mode={mode}")),
+    };
+    let schema = metadata.schema_string.as_deref().ok_or("it has no schema yet")?;
+    s3mq_rows::Schema::for_reading(schema, mapping, &metadata.partition_columns)
+        .map_err(|error| error.to_string())
+}
