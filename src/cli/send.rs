@@ -1,5 +1,8 @@
 //! `s3mq send`.
 
+use std::path::PathBuf;
+
+use super::given_file;
 use super::storage::{StorageArgs, connect_for};
 use crate::exit::{Exit, Failure, interrupted};
 use crate::messages::{SendOptions, send};
@@ -7,6 +10,7 @@ use crate::model::units::grouped;
 use crate::output::console::log;
 use crate::system::signals;
 use crate::transport::delta::Table;
+use s3mq_queue::Schema;
 use s3mq_queue::storage::{LakePath, Needs};
 
 /// Send your own messages from standard input to a table
@@ -18,6 +22,10 @@ pub(super) struct Args {
     /// The table: s3://BUCKET/PATH, or a PATH within the configured bucket
     #[arg(long, value_name = "PATH")]
     lake_path: LakePath,
+
+    /// Create a table of rows with this schema, in Delta's JSON form. Each message for such a table is a JSON object
+    #[arg(long, value_name = "FILE", conflicts_with = "key_delimiter")]
+    schema: Option<PathBuf>,
 
     #[command(flatten)]
     options: SendOptions,
@@ -31,14 +39,16 @@ pub(super) struct Args {
 }
 
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
-    let Args { lake_path, options, quiet, storage } = args;
+    let Args { lake_path, schema, options, quiet, storage } = args;
     options.check()?;
+    let schema =
+        schema.map(|path| given_file::read("--schema", &path, |json| Schema::from_json(json))).transpose()?;
     let stop = signals::watch(false)?;
     let config = storage.resolve_lake(&lake_path)?;
     let connecting = connect_for(Needs::Write, config, &lake_path.prefix, storage.create_bucket, |_| {});
     let store = stop.run_until_cancelled(connecting).await.ok_or_else(interrupted)??;
     let table = Table::new(&store.with_hedging(!storage.no_hedging), &lake_path, storage.flags())?;
-    let sent = send(&table.lake, &options, table.checkpoints(), &stop).await?;
+    let sent = send(&table.lake, &options, schema, table.checkpoints(), &stop).await?;
     if !quiet {
         let skipped = match sent.blank_lines {
             0 => String::new(),

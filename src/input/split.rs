@@ -31,6 +31,8 @@ pub(crate) struct Splitter {
     pending: Vec<u8>,
     records: u64,
     blank_lines: u64,
+    /// For each blank line of the last chunk, how many records came before it.
+    recent_blanks: Vec<u64>,
     /// Whether a line has come that is no comment, and so shows what kind of input this is.
     is_recognized: bool,
     /// Set if that line was a CSV header.
@@ -47,6 +49,7 @@ impl Splitter {
             pending: Vec::new(),
             records: 0,
             blank_lines: 0,
+            recent_blanks: Vec::new(),
             is_recognized: false,
             csv_delimiter: None,
             may_be_csv: true,
@@ -63,6 +66,14 @@ impl Splitter {
         self.blank_lines
     }
 
+    /// The place of a record of the last chunk, such as "line 7". `later` records were taken after it.
+    pub(crate) fn place(&self, later: usize) -> String {
+        let number = self.records - later as u64;
+        let later_blanks = self.recent_blanks.iter().filter(|before| **before >= number).count() as u64;
+        let unit = if self.format == PayloadFormat::Lines { "line" } else { "record" };
+        format!("{unit} {}", number + self.blank_lines - later_blanks)
+    }
+
     /// Whether the stream so far ends within a record.
     pub(crate) fn is_within_a_record(&self) -> bool {
         !self.pending.is_empty()
@@ -77,6 +88,7 @@ impl Splitter {
     ) -> io::Result<()> {
         let mut buffer = std::mem::take(&mut self.pending);
         let searched = buffer.len();
+        self.recent_blanks.clear();
         buffer.extend_from_slice(chunk);
         let (unit, used) = match self.format {
             PayloadFormat::Lines => ("line", self.lines(&buffer, searched, chunk.is_empty(), &mut take)),
@@ -111,6 +123,7 @@ impl Splitter {
             }
             if line.iter().all(u8::is_ascii_whitespace) {
                 self.blank_lines += 1;
+                self.recent_blanks.push(self.records);
             } else {
                 if !self.is_recognized {
                     check_first_line(line, ended.is_some())?;

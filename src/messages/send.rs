@@ -2,6 +2,7 @@
 //! commits earlier ones. Every queue between them is bounded, so a slow store slows the reading down.
 
 use std::io::{self, Read};
+use std::ops::Range;
 use std::time::Duration;
 
 use s3mq_system::Stream;
@@ -15,8 +16,10 @@ use crate::model::config::{CommitArgs, GroupCommitArgs, WriteArgs};
 use crate::model::units::grouped;
 use crate::model::workload::UNSTAMPED_PRODUCER;
 use crate::output::metrics::MetricsArgs;
+use s3mq_queue::rows::RowBuilder;
 use s3mq_queue::{
     Batch, CheckpointBy, DataCompression, Error, ErrorKind, Lake, ProducerBuilder, Queue, QueueProducer,
+    Schema,
 };
 
 /// The most that is read at a time.
@@ -38,6 +41,10 @@ pub(crate) struct SendOptions {
     /// was created with keys
     #[arg(long, short = 'K', value_name = "DELIMITER", value_parser = parse_key_delimiter)]
     key_delimiter: Option<String>,
+
+    /// The column of --schema with the keys of the rows
+    #[arg(long, value_name = "COLUMN", conflicts_with = "key_delimiter")]
+    key: Option<String>,
 
     #[command(flatten)]
     commit: CommitArgs,
@@ -74,13 +81,14 @@ impl SendOptions {
 pub(crate) async fn send(
     lake: &Lake,
     options: &SendOptions,
+    schema: Option<Schema>,
     checkpoint_by: CheckpointBy,
     stop: &CancellationToken,
 ) -> Result<Sent, Failure> {
     let queue = Queue::of_checked(lake.clone());
     let _series = queue.expect_producer();
     options.metrics.serve(&queue).map_err(Failure::usage)?;
-    let builder = queue
+    let mut builder = queue
         .producer()
         .id(UNSTAMPED_PRODUCER)
         .commit_interval(options.commit.interval())
@@ -89,9 +97,15 @@ pub(crate) async fn send(
         .compression(options.data_compression)
         .append_to_existing(options.write.append_to_existing)
         .checkpoint_by(checkpoint_by);
+    if let Some(schema) = &schema {
+        builder = builder.schema(schema.clone());
+    }
+    if let Some(column) = &options.key {
+        builder = builder.key(column);
+    }
     let splitter =
         Splitter::new(options.format, MAX_MESSAGE_BYTES).with_keys(options.key_delimiter.is_some());
-    let mut sender = Sender { options, stop, splitter, builder, producer: None };
+    let mut sender = Sender { options, stop, splitter, queue: &queue, schema, builder, producer: None };
     let ended = within(STOP_GRACE, stop, sender.run()).await;
     let messages = sender.producer.as_ref().map_or(0, QueueProducer::committed_messages);
     let exit = |failure: Failure| {
@@ -117,6 +131,9 @@ struct Sender<'a> {
     options: &'a SendOptions,
     stop: &'a CancellationToken,
     splitter: Splitter,
+    queue: &'a Queue,
+    /// For a new table.
+    schema: Option<Schema>,
     builder: ProducerBuilder,
     /// Opened for the first message, so that input which is refused leaves no table.
     producer: Option<QueueProducer>,
@@ -173,9 +190,9 @@ impl Sender<'_> {
             }
             let mut messages = Batch::with_capacity(0, chunk.len());
             let split = self.split(&chunk, &mut messages);
-            if !messages.is_empty() {
-                let keyed = (0..messages.len()).map(|index| (messages.key(index), messages.message(index)));
-                self.producer().await?.send_all(keyed).await?;
+            if let Some((index, problem)) = self.send_messages(&messages).await? {
+                let place = self.splitter.place(messages.len() - 1 - index);
+                return refused(input::invalid(format!("{place}: {problem}")));
             }
             match split {
                 Ok(()) if chunk.is_empty() => return Ok(Ok(())),
@@ -183,6 +200,40 @@ impl Sender<'_> {
                 Err(error) => return refused(error),
             }
         }
+    }
+
+    /// Sends the messages up to the first row that doesn't fit the schema. Returns its index, and what is wrong with it.
+    async fn send_messages(&mut self, messages: &Batch) -> Result<Option<(usize, String)>, Error> {
+        if messages.is_empty() {
+            return Ok(None);
+        }
+        // An existing table may have more columns, and decides.
+        if let Some(schema) = self.schema.take()
+            && let Err(problem) = RowBuilder::new(&schema).push_json(messages.message(0))
+            && self.queue.schema().await?.is_none()
+        {
+            return Ok(Some((0, problem.to_string())));
+        }
+        let producer = self.producer().await?;
+        let keyed =
+            |indexes: Range<usize>| indexes.map(|index| (messages.key(index), messages.message(index)));
+        if producer.schema().is_none() {
+            return producer.send_all(keyed(0..messages.len())).await.map(|_| None);
+        }
+        let (mut rest, mut refused) = (0..messages.len(), None);
+        while !rest.is_empty() {
+            match producer.send_some(keyed(rest.clone())).await {
+                Ok((count, _)) => rest.start += count,
+                Err(error) => {
+                    let Some((row, problem)) = error.row().zip(std::error::Error::source(&error)) else {
+                        return Err(error);
+                    };
+                    rest.end = rest.start + row;
+                    refused = Some((rest.end, problem.to_string()));
+                }
+            }
+        }
+        Ok(refused)
     }
 
     /// Adds the messages that end in `chunk`, up to the first bad one.

@@ -2,6 +2,8 @@
 
 use std::fmt::{Display, Write};
 
+use s3mq_rows::{RowBuilder, Schema};
+
 /// Messages that are appended together; they become one data file.
 #[derive(Clone, Debug)]
 pub struct Batch {
@@ -15,6 +17,8 @@ pub struct Batch {
     /// Hand-over times in Unix microseconds, each after the index of the first message that it applies to.
     pub(crate) handed_over: Vec<(u64, i64)>,
     pub(crate) sealed_us: Option<i64>,
+    /// Set if the messages are rows. Then there are no others.
+    pub(crate) rows: Option<Box<RowBuilder>>,
 }
 
 /// The messages' keys, in one buffer too.
@@ -43,7 +47,28 @@ impl Batch {
         let mut offsets = Vec::with_capacity(messages + 1);
         offsets.push(0);
         let values = Vec::with_capacity(bytes);
-        Self { values, offsets, keys: None, due_us: Vec::new(), handed_over: Vec::new(), sealed_us: None }
+        Self {
+            values,
+            offsets,
+            keys: None,
+            due_us: Vec::new(),
+            handed_over: Vec::new(),
+            sealed_us: None,
+            rows: None,
+        }
+    }
+
+    /// An empty batch for rows of this schema, or else for bytes.
+    pub(crate) fn new(schema: Option<&Schema>) -> Self {
+        Self { rows: schema.map(|schema| Box::new(RowBuilder::new(schema))), ..Self::default() }
+    }
+
+    /// An empty batch for messages like these, and about as many.
+    pub(crate) fn successor(&self, max_bytes: usize) -> Self {
+        match &self.rows {
+            Some(rows) => Self::new(Some(rows.schema())),
+            None => Self::with_capacity(self.len(), (self.bytes() / 8 * 9).min(max_bytes)),
+        }
     }
 
     /// Adds a message.
@@ -121,7 +146,7 @@ impl Batch {
 
     /// The number of messages.
     pub fn len(&self) -> usize {
-        self.offsets.len() - 1
+        self.rows.as_ref().map_or(self.offsets.len() - 1, |rows| rows.len())
     }
 
     /// Whether the batch has no messages.
@@ -131,7 +156,7 @@ impl Batch {
 
     /// Payload bytes.
     pub fn bytes(&self) -> usize {
-        self.values.len()
+        self.rows.as_ref().map_or(self.values.len(), |rows| rows.bytes())
     }
 }
 

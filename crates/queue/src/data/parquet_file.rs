@@ -6,6 +6,7 @@ mod encode;
 mod guard;
 mod merge;
 mod read_rows;
+mod write_rows;
 
 use std::panic::{self, AssertUnwindSafe};
 

@@ -14,6 +14,7 @@ use crate::error::CoreError;
 use crate::log::entry::{EndOfStream, Entry, ProducerEpoch, commit_of_end};
 use crate::log::lake::Lake;
 use crate::random;
+use crate::table::access::Access;
 use crate::table::commit::{Committer, Proposal};
 
 #[derive(Debug)]
@@ -67,6 +68,11 @@ impl Fence {
             has_unread_versions: false,
         };
         Self { committer: Committer::after(lake.clone(), version, seen), anchor, end }
+    }
+
+    /// What others' changes of the table must still allow. The next epoch doesn't see those that come before the end.
+    pub(crate) fn with_access(self, access: Access) -> Self {
+        Self { committer: self.committer.with_access(access), ..self }
     }
 
     /// Commits the end of stream. It may be called again after an error.

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::{BoxFuture, OptionFuture};
 use futures::stream::FuturesOrdered;
+use s3mq_rows::Schema;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -30,6 +31,7 @@ use crate::log::announcement::After;
 use crate::log::entry::{EndOfStream, Entry, ProducerEpoch, StoredFile, commit_of_end};
 use crate::log::lake::Lake;
 use crate::random;
+use crate::table::access::Access;
 use crate::table::checkpoint::RecentEntries;
 use crate::table::commit::{Committed, Committer, is_cleaned};
 use crate::table::identity::{has_table, mark_remains};
@@ -42,6 +44,8 @@ pub(crate) struct ProducerOptions {
     pub producer_id: i32,
     pub data_format: DataFormat,
     pub columns: Vec<OptionalColumn>,
+    /// The table's, if its messages are rows.
+    pub schema: Option<Schema>,
     pub max_inflight_batches: usize,
     pub anchor: Anchor,
     pub checkpoint_interval: u64,
@@ -59,6 +63,7 @@ impl Default for ProducerOptions {
             producer_id: 0,
             data_format: DataFormat::default(),
             columns: Vec::new(),
+            schema: None,
             max_inflight_batches: 4,
             anchor: Anchor::now(),
             checkpoint_interval: 1000,
@@ -162,6 +167,7 @@ impl Producer {
         });
         let (sender, committing) = watch::channel(0);
         let recent = RecentEntries::new(options.checkpoint_interval);
+        let access = Access::to_write(options.schema.as_ref());
         let pipeline = Pipeline {
             lake: lake.clone(),
             by,
@@ -175,7 +181,9 @@ impl Producer {
             checkpoints: Checkpointer::new(lake.clone(), &options, recent.clone()),
             options,
         };
-        let committer = Committer::after(lake.clone(), tip.version, tip.asked).with_recent_entries(recent);
+        let committer = Committer::after(lake.clone(), tip.version, tip.asked)
+            .with_access(access)
+            .with_recent_entries(recent);
         let (committed, has_collided) = (pipeline.committed.subscribe(), pipeline.has_collided.clone());
         let pipeline = tokio::spawn(pipeline.run(Commits { committer, group }, incoming));
         Self {

@@ -1,5 +1,6 @@
 //! The one error of the front door.
 
+use s3mq_rows::RowError;
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -18,6 +19,7 @@ pub struct Error {
     kind: ErrorKind,
     remedy: Option<Remedy>,
     loss: Option<Loss>,
+    row: Option<usize>,
     message: String,
     source: Option<Source>,
 }
@@ -45,6 +47,18 @@ impl Error {
         self.remedy
     }
 
+    /// If a call was refused because one of its rows doesn't fit the schema, the index of that row. The error's source is a
+    /// [`RowError`] then, which names the field.
+    pub fn row(&self) -> Option<usize> {
+        self.row
+    }
+
+    /// For the row with this index among `count`.
+    pub(super) fn at_row(self, index: usize, count: usize) -> Self {
+        let message = if count > 1 { format!("row {index}: {}", self.message) } else { self.message };
+        Self { row: Some(index), message, ..self }
+    }
+
     /// For the `s3mq` command, which sums up the errors of the kind [`ErrorKind::Lost`].
     #[doc(hidden)]
     pub fn loss(&self) -> Option<Loss> {
@@ -65,7 +79,7 @@ impl Error {
     }
 
     pub(super) fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
-        Self { kind, remedy: None, loss: None, message: message.into(), source: None }
+        Self { kind, remedy: None, loss: None, row: None, message: message.into(), source: None }
     }
 
     pub(super) fn invalid(message: String) -> Self {
@@ -83,7 +97,14 @@ impl Error {
     }
 
     pub(super) fn from_store(kind: ErrorKind, error: StoreError) -> Self {
-        Self { kind, remedy: None, loss: None, message: error.to_string(), source: Some(error.into()) }
+        Self {
+            kind,
+            remedy: None,
+            loss: None,
+            row: None,
+            message: error.to_string(),
+            source: Some(error.into()),
+        }
     }
 
     /// The error of the first request, which shows whether the settings are right.
@@ -99,7 +120,21 @@ impl Error {
 
     pub(super) fn from_config(error: ConfigError) -> Self {
         let (remedy, message) = (error.remedy(), error.to_string());
-        Self { kind: ErrorKind::Invalid, remedy, loss: None, message, source: Some(Source(Arc::new(error))) }
+        Self {
+            kind: ErrorKind::Invalid,
+            remedy,
+            loss: None,
+            row: None,
+            message,
+            source: Some(Source(Arc::new(error))),
+        }
+    }
+}
+
+impl From<RowError> for Error {
+    fn from(error: RowError) -> Self {
+        let refusal = Self::invalid(error.to_string());
+        Self { row: error.row(), source: Some(Source(Arc::new(error))), ..refusal }
     }
 }
 
@@ -113,7 +148,7 @@ impl From<CoreError> for Error {
             }
             _ => error.to_string(),
         };
-        Self { kind, remedy, loss: None, message, source: Some(error.into()) }
+        Self { kind, remedy, loss: None, row: None, message, source: Some(error.into()) }
     }
 }
 

@@ -2,6 +2,7 @@
 //! While the task waits for the store, the next batch fills, and then callers wait.
 
 mod batches;
+mod rows;
 mod task;
 
 use std::pin::Pin;
@@ -11,6 +12,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use s3mq_clock::{Anchor, monotonic_ns};
+use s3mq_rows::Schema;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::{Notify, OwnedMutexGuard, SetOnce};
 use tokio::task::{JoinSet, coop, yield_now};
@@ -20,6 +22,7 @@ pub(super) use self::task::Epochs;
 use super::prometheus::{Registration, Registry};
 use super::{Error, ErrorKind, ProducerMetrics};
 use crate::data::batch::Batch;
+use crate::data::rows::leaves;
 use crate::log::lake::Lake;
 use crate::produce::cadence::Cadence;
 use crate::storage::Freezes;
@@ -69,6 +72,8 @@ pub(super) struct Rules {
     pub is_in_group: bool,
     pub max_batch_bytes: usize,
     pub has_keys: bool,
+    /// The table's, if its messages are rows.
+    pub schema: Option<Schema>,
     pub anchor: Anchor,
     /// Bound to the table.
     pub lake: Lake,
@@ -79,6 +84,8 @@ pub(super) struct Rules {
 #[derive(Debug)]
 struct Shared {
     rules: Rules,
+    /// About what a row takes beyond its JSON, which may leave out any number of nulls; 0 for bytes.
+    row_bytes: usize,
     state: Mutex<State>,
     /// Wakes the task.
     changed: Notify,
@@ -117,6 +124,22 @@ struct State {
     freezes: Freezes,
 }
 
+/// That of the messages of one call.
+#[derive(Clone, Copy, Debug, Default)]
+struct Size {
+    count: usize,
+    bytes: usize,
+    key_bytes: usize,
+}
+
+fn check_size(bytes: usize) -> Result<(), Error> {
+    let limit = QueueProducer::MAX_SEND_BYTES;
+    match bytes > limit {
+        true => Err(Error::invalid(format!("{bytes} bytes are more than can be sent at once, {limit}"))),
+        false => Ok(()),
+    }
+}
+
 /// The task's hold on the producer. However the task ends, by a panic or with its runtime too, no more messages are taken.
 struct Running(Arc<Shared>);
 
@@ -148,7 +171,7 @@ impl QueueProducer {
             false => 0,
         };
         let state = Mutex::new(State {
-            batch: Batch::default(),
+            batch: Batch::new(rules.schema.as_ref()),
             key_bytes: 0,
             outcome: Outcome::default(),
             opened_at: Duration::ZERO,
@@ -162,9 +185,12 @@ impl QueueProducer {
             freezes: Freezes::default(),
         });
         let (changed, has_room, outcome) = (Notify::new(), Notify::new(), SetOnce::new());
+        let columns = rules.schema.iter().flat_map(|schema| schema.arrow().fields());
+        let row_bytes = columns.map(|column| 8 * leaves(column.data_type())).sum();
         let has_one_thread = Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread;
         let (line, yield_at_ns) = (Arc::default(), has_one_thread.then(AtomicU64::default));
-        let shared = Arc::new(Shared { rules, state, changed, line, has_room, yield_at_ns, outcome });
+        let shared =
+            Arc::new(Shared { rules, row_bytes, state, changed, line, has_room, yield_at_ns, outcome });
         let running = Running(shared.clone());
         tokio::spawn(async move {
             let outcome = running.0.run(epochs).await;
@@ -177,6 +203,9 @@ impl QueueProducer {
 
     /// Takes a message, and returns before it is committed. It waits only if the store is several batches behind, and then
     /// callers take turns. Cancel safe: a call that is dropped sends nothing.
+    ///
+    /// For a table of rows, the message is a row as a JSON object. If it doesn't fit the [schema](Self::schema), the call
+    /// fails with [`ErrorKind::Invalid`], and the producer goes on.
     pub async fn send(&self, data: impl AsRef<[u8]>) -> Result<Confirmation, Error> {
         self.send_all([(None, data.as_ref())]).await
     }
@@ -195,17 +224,35 @@ impl QueueProducer {
         let (mut count, mut bytes, mut key_bytes, mut has_keys) = (0, 0, 0, false);
         for (key, data) in messages.clone() {
             count += 1;
-            bytes += data.len();
+            bytes += data.len() + shared.row_bytes;
             key_bytes += key.map_or(0, str::len);
             has_keys |= key.is_some();
+        }
+        let has_rows = shared.rules.schema.is_some();
+        if has_keys && has_rows {
+            return Err(Error::invalid("a row has its key in a column; send it without one".to_owned()));
         }
         if has_keys && !shared.rules.has_keys {
             return Err(Error::no_keys(&shared.rules.lake));
         }
-        if bytes + key_bytes > Self::MAX_SEND_BYTES {
-            let (bytes, limit) = (bytes + key_bytes, Self::MAX_SEND_BYTES);
-            return Err(Error::invalid(format!("{bytes} bytes are more than can be sent at once, {limit}")));
-        }
+        let push = |batch: &mut Batch| {
+            if has_rows {
+                return rows::push_json(batch, count, messages.into_iter().map(|(_, json)| json));
+            }
+            messages.into_iter().for_each(|(key, data)| batch.push_keyed(key, data));
+            Ok(())
+        };
+        self.admit(Size { count, bytes, key_bytes }, push).await
+    }
+
+    /// Waits for room in the open batch, and has `push` add the messages. If that fails, it must have added none.
+    async fn admit(
+        &self,
+        Size { count, bytes, key_bytes }: Size,
+        push: impl FnOnce(&mut Batch) -> Result<(), Error>,
+    ) -> Result<Confirmation, Error> {
+        let shared = &self.0;
+        check_size(bytes + key_bytes)?;
         shared.cooperate().await;
         let mut turn = None;
         'waiting: loop {
@@ -228,7 +275,7 @@ impl QueueProducer {
                     && state.batch.len() + count <= Cadence::MAX_BATCH_MESSAGES
                     && state.key_bytes + key_bytes <= MAX_KEY_BYTES;
                 if fits || state.batch.is_empty() {
-                    messages.into_iter().for_each(|(key, data)| state.batch.push_keyed(key, data));
+                    push(&mut state.batch)?;
                     state.key_bytes += key_bytes;
                     return Ok(Confirmation { outcome: state.last_outcome(), earlier: Vec::new() });
                 }
@@ -253,7 +300,7 @@ impl QueueProducer {
     {
         let mut bytes = 0;
         let fit = messages.clone().take(Cadence::MAX_BATCH_MESSAGES / PARTS).take_while(|(key, data)| {
-            bytes += data.len() + key.map_or(0, str::len);
+            bytes += data.len() + self.0.row_bytes + key.map_or(0, str::len);
             bytes <= self.0.rules.max_batch_bytes / PARTS
         });
         let count = fit.count().max(messages.clone().take(1).count());
@@ -383,7 +430,7 @@ impl State {
 
     fn close_batch(&mut self, max_bytes: usize) {
         (self.key_bytes, self.is_urgent) = (0, false);
-        let successor = Batch::with_capacity(self.batch.len(), (self.batch.bytes() / 8 * 9).min(max_bytes));
+        let successor = self.batch.successor(max_bytes);
         let (batch, now) = (std::mem::replace(&mut self.batch, successor), self.running_time());
         self.closed.push(batch, std::mem::take(&mut self.outcome), now);
     }

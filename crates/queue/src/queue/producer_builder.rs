@@ -1,7 +1,10 @@
 //! The options of a producer, and its retention.
 
+mod table;
+
 use std::time::Duration;
 
+use s3mq_rows::Schema;
 use tokio::task::JoinSet;
 
 use super::producer::{Epochs, QueueProducer, Rules};
@@ -15,7 +18,7 @@ use crate::produce::producer::{ProducerOptions, Tip};
 use crate::retention::{RetentionOptions, maintain};
 use crate::storage::Needs;
 use crate::table::access::is_append_only;
-use crate::table::open::{Opened, open_or_create};
+use crate::table::open::Opened;
 use crate::table::ownership::check_writable;
 
 /// The options of a [`QueueProducer`]. Their defaults are those of `s3mq bench` with one producer.
@@ -28,6 +31,8 @@ pub struct ProducerBuilder {
     group_commit: bool,
     max_batch_bytes: usize,
     keys: Option<bool>,
+    schema: Option<Schema>,
+    key: Option<String>,
     retention: Option<Duration>,
     keep_unacknowledged: bool,
 }
@@ -42,6 +47,8 @@ impl ProducerBuilder {
             group_commit: false,
             max_batch_bytes: Cadence::MAX_BATCH_BYTES,
             keys: None,
+            schema: None,
+            key: None,
             retention: None,
             keep_unacknowledged: false,
         }
@@ -90,6 +97,18 @@ impl ProducerBuilder {
         Self { keys: Some(keys), ..self }
     }
 
+    /// Creates a table whose messages are rows with these columns. An existing table needs none, and its own schema always
+    /// applies; opening fails unless that has these columns with the same types, and any others may be null.
+    pub fn schema(self, schema: Schema) -> Self {
+        Self { schema: Some(schema), ..self }
+    }
+
+    /// The column of the [`schema`](Self::schema) whose values are the keys of the rows. A new table keeps it for its
+    /// consumers; opening fails if an existing one has another.
+    pub fn key(self, column: &str) -> Self {
+        Self { key: Some(column.to_owned()), ..self }
+    }
+
     /// The size at which a batch is committed before its interval is over; 8 MiB by default, 256 MiB at most. Only the
     /// messages' contents count. A batch is also full with 1,048,576 messages, or 32 MiB of keys.
     pub fn max_batch_bytes(self, max_batch_bytes: usize) -> Self {
@@ -102,7 +121,7 @@ impl ProducerBuilder {
         self
     }
 
-    /// How messages are encoded in data files; plain by default.
+    /// How bytes are encoded in data files; plain by default.
     pub fn encoding(mut self, encoding: DataEncoding) -> Self {
         self.options.data_format.encoding = encoding;
         self
@@ -131,11 +150,10 @@ impl ProducerBuilder {
         self.check()?;
         self.queue.check_store(Needs::Write).await?;
         let (lake, interval) = (self.queue.lake.bound(), self.commit_interval.max(Cadence::MIN_INTERVAL));
-        let columns = |has_keys: bool| Vec::from_iter(has_keys.then_some(OptionalColumn::Key));
-        let wanted = columns(self.keys != Some(false));
-        let opened = open_or_create(&lake, &wanted, self.options.append_to_existing).await?;
-        let has_keys =
-            self.keys != Some(false) && OptionalColumn::of(&opened.metadata).contains(&OptionalColumn::Key);
+        let (opened, schema) = Box::pin(self.open_table(&lake)).await?;
+        let has_keys = schema.is_none()
+            && self.keys != Some(false)
+            && OptionalColumn::of(&opened.metadata).contains(&OptionalColumn::Key);
         if self.keys == Some(true) && !has_keys {
             return Err(Error::no_keys(&lake));
         }
@@ -143,7 +161,8 @@ impl ProducerBuilder {
             check_expirable(&lake, &opened).await?;
         }
         let options = ProducerOptions {
-            columns: columns(has_keys),
+            columns: Vec::from_iter(has_keys.then_some(OptionalColumn::Key)),
+            schema: schema.clone(),
             group_commit: self.group_commit.then_some(interval),
             ..self.options.clone()
         };
@@ -161,6 +180,7 @@ impl ProducerBuilder {
             is_in_group: self.group_commit,
             max_batch_bytes: self.max_batch_bytes,
             has_keys,
+            schema,
             anchor: self.options.anchor,
             message_timeout: options.may_be_fenced.then_some(lake.store().config().stall_timeout),
             lake,

@@ -9,7 +9,7 @@ use crate::error::{CoreError, Obstacle};
 use crate::log::entry::{ENGINE_INFO, commit_of_metadata};
 use crate::log::lake::Lake;
 use crate::random;
-use crate::table::access::{APPEND_ONLY, CREATED_BY, is_append_only};
+use crate::table::access::{APPEND_ONLY, Access, CREATED_BY, is_append_only};
 use crate::table::commit::Committer;
 use crate::table::open::{Opened, open, snapshot};
 
@@ -28,7 +28,8 @@ pub(super) async fn open_for_removal(lake: &Lake, clear: bool) -> Result<Opened,
     metadata["configuration"][CREATED_BY] = json!(ENGINE_INFO);
     let commit_id = random::id();
     let entry = Bytes::from(commit_of_metadata(commit_id, lake.store().now_ms(), &metadata));
-    let mut committer = Committer::after(lake.clone(), opened.version, opened.asked);
+    let mut committer =
+        Committer::after(lake.clone(), opened.version, opened.asked).with_access(Access::Maintain);
     committer.commit_proposal(&mut Change { lake, commit_id, entry }).await?;
     open(lake).await
 }

@@ -10,13 +10,16 @@ use futures::{StreamExt, stream};
 use super::age::youngest_ms;
 use super::change::Change;
 use crate::blocking::offload;
-use crate::data::columns::Layout;
+use crate::data::columns::{Layout, RowLayout};
 use crate::data::parquet_file::{self, Opened};
 use crate::error::CoreError;
 use crate::log::entry::{LiveFile, commit_of_compaction};
 use crate::log::lake::Lake;
 use crate::random;
+use crate::table::access::Access;
 use crate::table::commit::Committer;
+use crate::table::open::Opened as Table;
+use crate::table::reading::{has_rows, schema_for_reading};
 
 /// Larger files aren't merged.
 const MAX_SMALL_BYTES: u64 = 4 << 20;
@@ -28,9 +31,16 @@ const GETS_AT_ONCE: usize = 64;
 pub(super) async fn compact(
     lake: &Lake,
     committer: &mut Committer,
+    table: &Table,
     files: &[&LiveFile],
     files_at_once: usize,
 ) -> Result<u64, CoreError> {
+    let layout = match has_rows(&table.metadata) {
+        true => schema_for_reading(&table.protocol, &table.metadata)
+            .map(|schema| RowLayout { schema, key: None }.into())
+            .map_err(|reason| Access::Maintain.refused(lake, reason))?,
+        false => Layout::OURS,
+    };
     let mut small: Vec<_> =
         files.iter().copied().filter(|file| file.origin.is_some() && file.size <= MAX_SMALL_BYTES).collect();
     small.sort_by_key(|file| file.committed_ms);
@@ -44,7 +54,7 @@ pub(super) async fn compact(
         // In the order of each producer's messages, and not by time: the commit times of a producer's files may come from
         // the clocks of different hosts.
         group.sort_by_key(|file: &&LiveFile| file.origin.map(|origin| (origin.by, origin.first_seq)));
-        compacted += replace(lake, committer, &group).await?;
+        compacted += replace(lake, committer, &layout, &group).await?;
         (group, bytes) = (Vec::new(), 0);
     }
     Ok(compacted)
@@ -54,9 +64,10 @@ pub(super) async fn compact(
 async fn replace<'a>(
     lake: &Lake,
     committer: &mut Committer,
+    layout: &Layout,
     files: &[&'a LiveFile],
 ) -> Result<u64, CoreError> {
-    let reads: Vec<_> = files.iter().map(|file| open(lake, file)).collect();
+    let reads: Vec<_> = files.iter().map(|file| open(lake, file, layout.clone())).collect();
     let mut reads: Vec<_> = stream::iter(reads).buffered(GETS_AT_ONCE).collect().await;
     // A store may refuse one rotten file for ever. If it refuses all, the fault isn't theirs.
     if reads.iter().all(Result::is_err) {
@@ -99,9 +110,9 @@ async fn replace<'a>(
 
 /// Fetches a file. The inner error says that it is missing or damaged: in the merged file, its damage would have a valid
 /// checksum.
-async fn open(lake: &Lake, file: &LiveFile) -> Result<Result<Opened, String>, CoreError> {
+async fn open(lake: &Lake, file: &LiveFile, layout: Layout) -> Result<Result<Opened, String>, CoreError> {
     let (key, rows) = (lake.prefix().join(&file.path), file.origin.map(|origin| origin.rows));
     let Some(body) = lake.read_file(&key).await? else { return Ok(Err("it is no longer there".to_owned())) };
     let bytes = parquet_file::opening_bytes(&body);
-    offload(bytes, move || parquet_file::open(body, rows, &Layout::OURS)?.with_readable_pages()).await
+    offload(bytes, move || parquet_file::open(body, rows, &layout)?.with_readable_pages()).await
 }

@@ -30,6 +30,7 @@ use crate::error::CoreError;
 use crate::lease::Lease;
 use crate::log::lake::Lake;
 use crate::storage::Requests;
+use crate::table::access::Access;
 use crate::table::checkpoint::{CheckpointOptions, last_checkpoint, make_checkpoint};
 use crate::table::commit::Committer;
 use crate::table::key_forms::MAINTAINER;
@@ -138,11 +139,12 @@ async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, Co
 
     let expires_ms = expires_ms(lake, &opened, options, now_ms).await?;
     let (expired, kept) = age::split(lake, &files.live, expires_ms).await?;
-    let mut committer = Committer::after(lake.clone(), opened.version, opened.asked);
+    let mut committer =
+        Committer::after(lake.clone(), opened.version, opened.asked).with_access(Access::Maintain);
     expire(lake, &mut committer, &expired, options.files_a_commit).await?;
     let (expired_files, mut compacted_files) = (expired.len() as u64, 0);
     if options.compact {
-        compacted_files = compact(lake, &mut committer, &kept, options.files_a_commit).await?;
+        compacted_files = compact(lake, &mut committer, &opened, &kept, options.files_a_commit).await?;
     }
 
     let (deleted_log_files, deleted_data_files) =

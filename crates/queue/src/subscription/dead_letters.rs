@@ -25,7 +25,7 @@ use crate::produce::producer::ProducerOptions;
 use crate::random;
 use crate::table::checkpoint::RecentEntries;
 use crate::table::commit::Committer;
-use crate::table::create::create_if_absent;
+use crate::table::create::{NewTable, create_if_absent};
 use crate::table::open::open_for_writing;
 use crate::table::transaction::{append_once, last_transactions};
 
@@ -87,7 +87,7 @@ impl DeadLetters {
                 Some(table) => table,
                 None => {
                     let columns = [&[(KEY, "string")][..], &DEAD_LETTER].concat();
-                    create_if_absent(&self.lake, &columns, false).await?;
+                    create_if_absent(&self.lake, NewTable::Bytes(&columns), false).await?;
                     let opened = open_for_writing(&self.lake, &[], false).await?;
                     Committer::after(self.lake.clone(), opened.version, opened.asked)
                 }

@@ -2,7 +2,9 @@
 //! to a queue are made here: when a table is opened, and for each log entry of another writer that has `protocol` or
 //! `metaData`.
 
+use super::reading::has_rows;
 use super::schema::{Schema, layout, mapping_mode};
+use super::writing::{check_files, schema_for_writing};
 use crate::data::columns::{DATA, OptionalColumn, PRODUCER, SEQ};
 use crate::error::{CoreError, Obstacle};
 use crate::log::entry::{Metadata, Protocol};
@@ -29,10 +31,10 @@ const READER_FEATURES: &[&str] = &[
     "variantType",
     "variantType-preview",
 ];
-/// Writer features that our commits honour, which are those of writer version 4. Commits that add or remove whole files need
+/// Writer features that our commits honour, which are those of writer version 4 and a type. Commits that add or remove whole files need
 /// no change data. Invariants, constraints and generated columns are refused where the table has any.
 const WRITER_FEATURES: &[&str] =
-    &["appendOnly", "invariants", "checkConstraints", "changeDataFeed", "generatedColumns"];
+    &["appendOnly", "invariants", "checkConstraints", "changeDataFeed", "generatedColumns", "timestampNtz"];
 
 /// Whether s3mq created the table, according to its `metaData`. Older builds didn't write [`CREATED_BY`]. Their tables have
 /// exactly the columns and properties below; [`APPEND_ONLY`] may have been changed since.
@@ -52,16 +54,27 @@ pub(crate) fn is_created_by_s3mq(metadata: &Metadata) -> bool {
     creator.is_some_and(|creator| creator.starts_with("s3mq/")) || is_of_an_older_build()
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Access {
+    /// Reading bytes. [`Reading`](super::reading::Reading) has the checks for rows.
     Read,
+    /// Adding bytes.
     Write,
+    /// Adding data files with this schema.
+    WriteRows(s3mq_rows::Schema),
+    /// Commits and checkpoints that add no messages, be they bytes or rows.
+    Maintain,
 }
 
 impl Access {
+    /// For a producer of rows with this schema, or else of bytes.
+    pub(crate) fn to_write(schema: Option<&s3mq_rows::Schema>) -> Self {
+        schema.cloned().map_or(Self::Write, Self::WriteRows)
+    }
+
     /// Checks whether we may read or write a table, given its protocol and metadata or those of another writer's log entry.
     pub(crate) fn check(
-        self,
+        &self,
         lake: &Lake,
         protocol: Option<&Protocol>,
         metadata: Option<&Metadata>,
@@ -69,13 +82,13 @@ impl Access {
         self.check_entry(protocol, metadata).map_err(|reason| self.refused(lake, reason))
     }
 
-    pub(crate) fn refused(self, lake: &Lake, reason: String) -> CoreError {
-        let action = if self == Self::Read { "read" } else { "write to" };
+    pub(crate) fn refused(&self, lake: &Lake, reason: String) -> CoreError {
+        let action = if *self == Self::Read { "read" } else { "write to" };
         CoreError::Unsupported { action, place: lake.describe(), reason }
     }
 
     pub(crate) fn check_entry(
-        self,
+        &self,
         protocol: Option<&Protocol>,
         metadata: Option<&Metadata>,
     ) -> Result<(), String> {
@@ -86,11 +99,11 @@ impl Access {
     }
 
     /// The protocol with the most features that passes the check, for a table whose own isn't known.
-    pub(crate) fn widest_protocol(self) -> Protocol {
-        if self == Self::Read { Protocol::legacy(2, 6) } else { Protocol::legacy(1, 4) }
+    pub(crate) fn widest_protocol(&self) -> Protocol {
+        if *self == Self::Read { Protocol::legacy(2, 6) } else { Protocol::legacy(1, 4) }
     }
 
-    fn check_protocol(self, protocol: &Protocol) -> Result<(), String> {
+    fn check_protocol(&self, protocol: &Protocol) -> Result<(), String> {
         let features = |list: &Option<Vec<String>>, allowed: &[&str], kind: &str| {
             let missing = list
                 .iter()
@@ -106,7 +119,7 @@ impl Access {
             3 => features(&protocol.reader_features, READER_FEATURES, "reader")?,
             other => return Err(format!("the table needs reader version {other}; s3mq has 1 to 3")),
         }
-        if self == Self::Write {
+        if *self != Self::Read {
             match protocol.min_writer_version {
                 ..=4 => {}
                 7 => features(&protocol.writer_features, WRITER_FEATURES, "writer")?,
@@ -120,18 +133,24 @@ impl Access {
         Ok(())
     }
 
-    fn check_metadata(self, protocol: &Protocol, metadata: &Metadata) -> Result<(), String> {
-        if let Some(mode) = mapping_mode(protocol, metadata).filter(|_| self == Self::Write) {
+    fn check_metadata(&self, protocol: &Protocol, metadata: &Metadata) -> Result<(), String> {
+        if let Some(mode) = mapping_mode(protocol, metadata).filter(|_| *self != Self::Read) {
             return Err(format!("the table maps its columns (delta.columnMapping.mode={mode})"));
         }
         let schema = Schema::of(metadata)?;
+        let is_of_bytes = match self {
+            Self::Read | Self::Write => true,
+            Self::WriteRows(_) => false,
+            Self::Maintain => !has_rows(metadata),
+        };
         let data = match self {
             Self::Read => schema.field(DATA).and_then(|field| field.data_type.as_str()),
-            Self::Write => schema.type_of(DATA),
+            _ => schema.type_of(DATA),
         };
         match data {
+            _ if !is_of_bytes => {}
             Some("binary") => {}
-            Some("string") if self == Self::Read => {}
+            Some("string") if *self == Self::Read => {}
             Some(other) => return Err(format!("its column `data` is {other}, not binary")),
             None => return Err("it has no column `data` of binary or string".to_owned()),
         }
@@ -139,14 +158,14 @@ impl Access {
         let read = [schema.field(DATA), schema.pathway_diff()];
         let is_read = |column| read.iter().flatten().any(|field| field.name.eq_ignore_ascii_case(column));
         let mut partitions = metadata.partition_columns.iter();
-        if let Some(column) = partitions.find(|column| self == Self::Write || is_read(column.as_str())) {
+        if let Some(column) = partitions.find(|column| *self != Self::Read || is_read(column.as_str())) {
             return Err(format!("it is partitioned by `{column}`"));
         }
-        if self == Self::Read {
+        if *self == Self::Read {
             return layout(protocol, metadata).map(drop);
         }
         for (name, expected) in [(PRODUCER, "integer"), (SEQ, "long")] {
-            if schema.type_of(name) != Some(expected) {
+            if is_of_bytes && schema.type_of(name) != Some(expected) {
                 return Err(format!(
                     "it has no column `{name}` of type {expected}; s3mq writes only to tables that it made"
                 ));
@@ -169,12 +188,17 @@ impl Access {
             {
                 return Err(format!("its column `{}` is generated", field.name));
             }
-            if !field.nullable && ![DATA, PRODUCER, SEQ].contains(&field.name.as_str()) {
+            if is_of_bytes && !field.nullable && ![DATA, PRODUCER, SEQ].contains(&field.name.as_str()) {
                 let name = &field.name;
                 return Err(format!("its column `{name}` must not be null, and s3mq doesn't write it"));
             }
         }
-        Ok(())
+        match self {
+            // Readers would take that column for the messages, and skip rows without it.
+            Self::WriteRows(_) if !has_rows(metadata) => Err("it has got a column `data`".to_owned()),
+            Self::WriteRows(written) => check_files(&schema_for_writing(metadata)?, written),
+            _ => Ok(()),
+        }
     }
 }
 

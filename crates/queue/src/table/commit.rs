@@ -90,6 +90,8 @@ impl Proposal for Fixed {
 #[derive(Debug)]
 pub(crate) struct Committer {
     lake: Lake,
+    /// What others' changes of the table must still allow.
+    access: Access,
     next: u64,
     /// When the request was sent that showed the end of the log, the version before `next`. The time of the answer doesn't
     /// count: it may have been delayed, or this process suspended before reading it.
@@ -140,6 +142,7 @@ impl Committer {
         let timeout = lake.store().config().retry_timeout;
         Self {
             lake,
+            access: Access::Write,
             next: tip + 1,
             tip_seen,
             was_paused: false,
@@ -152,6 +155,11 @@ impl Committer {
             lost_puts: 0,
             recent: None,
         }
+    }
+
+    /// For other commits than those of bytes.
+    pub(crate) fn with_access(self, access: Access) -> Self {
+        Self { access, ..self }
     }
 
     /// Collects the entries that it writes and reads in `recent`.
@@ -376,7 +384,7 @@ impl Committer {
         if self.may_be_late(version).await? {
             return Ok(Some(Found::Nothing));
         }
-        Access::Write.check(
+        self.access.check(
             &self.lake,
             entry.protocol.as_ref(),
             entry.metadata.as_ref().filter(|_| entry.protocol.is_some()),
@@ -384,7 +392,7 @@ impl Committer {
         if entry.protocol.is_some() != entry.metadata.is_some() {
             // Whether a property counts depends on the protocol.
             let opened = Box::pin(crate::table::open::open(&self.lake)).await?;
-            Access::Write.check(&self.lake, Some(&opened.protocol), Some(&opened.metadata))?;
+            self.access.check(&self.lake, Some(&opened.protocol), Some(&opened.metadata))?;
         }
         if let Some(recent) = &self.recent {
             recent.note(version, bytes);
@@ -475,7 +483,7 @@ impl Committer {
             }
             Some(&tip) => {
                 let opened = crate::table::open::open(&self.lake).await?;
-                Access::Write.check(&self.lake, Some(&opened.protocol), Some(&opened.metadata))?;
+                self.access.check(&self.lake, Some(&opened.protocol), Some(&opened.metadata))?;
                 self.next = opened.version.max(tip) + 1;
             }
         }

@@ -1,12 +1,14 @@
 //! Creating the table: version 0, by one conditional PUT like any other commit (`docs/decisions/0001`).
 
 use bytes::Bytes;
-use serde_json::json;
+use s3mq_rows::{Schema, SchemaError};
+use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::access::{APPEND_ONLY, CREATED_BY};
 use super::commit::{FIRST_PAUSE, TIP_MAY_BE_STALE, take_back_if_late};
 use super::ownership::{refuse_foreign_files, refuse_while_deleting};
+use super::reading::{HAS_ROWS, KEY_COLUMN};
 use crate::data::columns::{DATA, PRODUCER, SEQ};
 use crate::error::CoreError;
 use crate::log::entry::ENGINE_INFO;
@@ -19,11 +21,53 @@ use s3mq_clock::wall_us;
 /// A column's name and its type (Delta protocol, "Primitive Types").
 pub(crate) type Column = (&'static str, &'static str);
 
-/// Creates the table if it doesn't exist, with `columns` in addition to those that every message has. Fails if files that
-/// s3mq didn't make are in its place, unless `append_to_existing` is set.
+/// What a table is created with.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum NewTable<'a> {
+    /// These columns in addition to those that every message has.
+    Bytes(&'a [Column]),
+    /// Exactly these columns. Earlier releases refuse the table, since it has no column `data`.
+    Rows { schema: &'a Schema, key: Option<&'a str> },
+}
+
+impl<'a> NewTable<'a> {
+    pub(crate) fn rows(schema: &'a Schema, key: Option<&'a str>) -> Result<Self, SchemaError> {
+        schema.check_new_table()?;
+        key.map(|key| schema.check_key(key)).transpose()?;
+        Ok(Self::Rows { schema, key })
+    }
+
+    fn schema_string(self) -> String {
+        let columns = match self {
+            Self::Bytes(columns) => columns,
+            Self::Rows { schema, .. } => return schema.to_json(),
+        };
+        let column =
+            |&(name, kind): &Column| json!({ "name": name, "type": kind, "nullable": true, "metadata": {} });
+        let of_every_message = [(DATA, "binary"), (PRODUCER, "integer"), (SEQ, "long")];
+        let fields: Vec<_> = of_every_message.iter().chain(columns).map(column).collect();
+        json!({ "type": "struct", "fields": fields }).to_string()
+    }
+
+    /// The oldest protocol that has its types, so that as many clients as possible can read it.
+    fn protocol(self) -> Value {
+        match self {
+            Self::Rows { schema, .. } if schema.has_timestamp_ntz() => json!({
+                "minReaderVersion": 3,
+                "minWriterVersion": 7,
+                "readerFeatures": ["timestampNtz"],
+                "writerFeatures": ["appendOnly", "invariants", "timestampNtz"],
+            }),
+            _ => json!({ "minReaderVersion": 1, "minWriterVersion": 2 }),
+        }
+    }
+}
+
+/// Creates the table if it doesn't exist. Fails if files that s3mq didn't make are in its place, unless
+/// `append_to_existing` is set.
 pub(crate) async fn create_if_absent(
     lake: &Lake,
-    columns: &[Column],
+    table: NewTable<'_>,
     append_to_existing: bool,
 ) -> Result<(), CoreError> {
     let asked = tokio::time::Instant::now();
@@ -37,14 +81,14 @@ pub(crate) async fn create_if_absent(
     if !append_to_existing {
         refuse_foreign_files(lake).await?;
     }
-    create(lake, columns).await?;
+    create(lake, table).await?;
     // Meanwhile, another producer may have created the table, and retention have deleted its first entry.
     if asked.elapsed() > TIP_MAY_BE_STALE { take_back_if_late(lake, 0).await } else { Ok(()) }
 }
 
-pub(crate) async fn create(lake: &Lake, columns: &[Column]) -> Result<(), CoreError> {
+pub(crate) async fn create(lake: &Lake, table: NewTable<'_>) -> Result<(), CoreError> {
     let commit_id = random::id();
-    let entry = Bytes::from(first_entry(commit_id, columns));
+    let entry = Bytes::from(first_entry(commit_id, table));
     let store = lake.store().clone();
     let tried = store.available_time();
     let mut backoff = Backoff(FIRST_PAUSE);
@@ -69,16 +113,10 @@ pub(crate) async fn create(lake: &Lake, columns: &[Column]) -> Result<(), CoreEr
     }
 }
 
-fn first_entry(commit_id: Uuid, columns: &[Column]) -> String {
+fn first_entry(commit_id: Uuid, table: NewTable<'_>) -> String {
     let now_ms = wall_us().div_euclid(1_000);
-    let column =
-        |name: &str, kind: &str| json!({ "name": name, "type": kind, "nullable": true, "metadata": {} });
-    let of_every_message = [(DATA, "binary"), (PRODUCER, "integer"), (SEQ, "long")];
-    let fields: Vec<_> =
-        of_every_message.iter().chain(columns).map(|(name, kind)| column(name, kind)).collect();
-    let schema = json!({ "type": "struct", "fields": fields });
     let table_id = random::id();
-    let actions = [
+    let mut actions = [
         json!({ "commitInfo": {
             "timestamp": now_ms,
             "operation": "CREATE TABLE",
@@ -87,11 +125,11 @@ fn first_entry(commit_id: Uuid, columns: &[Column]) -> String {
             "s3mq.commitId": commit_id,
             "s3mq.tableId": table_id,
         }}),
-        json!({ "protocol": { "minReaderVersion": 1, "minWriterVersion": 2 } }),
+        json!({ "protocol": table.protocol() }),
         json!({ "metaData": {
             "id": table_id,
             "format": { "provider": "parquet", "options": {} },
-            "schemaString": schema.to_string(),
+            "schemaString": table.schema_string(),
             "partitionColumns": [],
             "createdTime": now_ms,
             "configuration": {
@@ -106,6 +144,11 @@ fn first_entry(commit_id: Uuid, columns: &[Column]) -> String {
             },
         }}),
     ];
+    if let NewTable::Rows { key, .. } = table {
+        let properties = &mut actions[2]["metaData"]["configuration"];
+        properties[HAS_ROWS] = json!("true");
+        key.into_iter().for_each(|key| properties[KEY_COLUMN] = json!(key));
+    }
     actions.map(|action| action.to_string()).join("\n")
 }
 
@@ -124,7 +167,9 @@ mod tests {
         let config =
             Config::of_server(&server.endpoint(), "s3mq", &keys.access_key, &keys.secret_key).unwrap();
         let lake = Lake::new(&Store::connect(config).await.unwrap(), "queue".parse().unwrap()).unwrap();
-        let created = futures::future::join_all((0..8).map(|_| create_if_absent(&lake, &[], false))).await;
+        let created =
+            futures::future::join_all((0..8).map(|_| create_if_absent(&lake, NewTable::Bytes(&[]), false)))
+                .await;
         assert!(created.iter().all(Result::is_ok), "{created:?}");
         assert_eq!(lake.list_versions(None, usize::MAX).await.unwrap(), [0]);
         let entry = Entry::parse(&lake.read_entry(0).await.unwrap().unwrap()).unwrap();

@@ -16,6 +16,7 @@ pub(crate) mod reading;
 pub(crate) mod schema;
 pub(crate) mod totals;
 pub(crate) mod transaction;
+pub(crate) mod writing;
 
 #[cfg(test)]
 mod tests;

@@ -7,9 +7,9 @@ use delta_kernel::{DeltaResult, Snapshot, SnapshotRef};
 use futures::future::BoxFuture;
 use tokio::time::Instant;
 
-use super::access::{check_columns, is_created_by_s3mq};
+use super::access::{Access, check_columns, is_created_by_s3mq};
 use super::checkpoint::last_checkpoint;
-use super::create::create_if_absent;
+use super::create::{NewTable, create_if_absent};
 use super::ownership::{check_writable, refuse_while_deleting};
 use crate::blocking::spawn_blocking;
 use crate::data::columns::OptionalColumn;
@@ -32,29 +32,20 @@ pub(crate) struct Opened {
     pub snapshot: Option<SnapshotRef>,
 }
 
-/// Opens a table for appending, and creates it if it doesn't exist. Fails if we may not write to it, or if it lacks one of
+/// Opens a table for appending bytes, and creates it if it doesn't exist. Fails if we may not write to it, or if it lacks one of
 /// these optional columns.
-pub(crate) async fn open_for_writing(
-    lake: &Lake,
-    columns: &[OptionalColumn],
-    append_to_existing: bool,
-) -> Result<Opened, CoreError> {
-    let opened = open_or_create(lake, columns, append_to_existing).await?;
-    check_columns(lake, &opened.metadata, columns)?;
-    Ok(opened)
-}
-
-/// Like [`open_for_writing`], but a table that exists may lack the columns.
-pub(crate) fn open_or_create<'a>(
+pub(crate) fn open_for_writing<'a>(
     lake: &'a Lake,
     columns: &'a [OptionalColumn],
     append_to_existing: bool,
 ) -> BoxFuture<'a, Result<Opened, CoreError>> {
     Box::pin(async move {
         let described: Vec<_> = columns.iter().map(|column| column.described()).collect();
-        create_if_absent(lake, &described, append_to_existing).await?;
+        create_if_absent(lake, NewTable::Bytes(&described), append_to_existing).await?;
         let opened = open(lake).await?;
+        Access::Write.check(lake, Some(&opened.protocol), Some(&opened.metadata))?;
         check_writable(lake, &opened.protocol, &opened.metadata, append_to_existing).await?;
+        check_columns(lake, &opened.metadata, columns)?;
         Ok(opened)
     })
 }

@@ -89,7 +89,7 @@ pub(crate) fn refuse_foreign<'a>(
     })
 }
 
-/// Checks that we can write to a table, and that we may: s3mq created it, or `append_to_existing` is set.
+/// Checks that we can commit to a table, and that we may: s3mq created it, or `append_to_existing` is set.
 pub(crate) fn check_writable<'a>(
     lake: &'a Lake,
     protocol: &'a Protocol,
@@ -97,7 +97,7 @@ pub(crate) fn check_writable<'a>(
     append_to_existing: bool,
 ) -> BoxFuture<'a, Result<(), CoreError>> {
     Box::pin(async move {
-        Access::Write.check(lake, Some(protocol), Some(metadata))?;
+        Access::Maintain.check(lake, Some(protocol), Some(metadata))?;
         // The `metaData` may have been changed since the table was created. Its first version says who created it.
         if append_to_existing || is_created_by_s3mq(metadata) || is_made_by_s3mq(lake).await? {
             return Ok(());

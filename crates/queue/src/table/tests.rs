@@ -54,7 +54,7 @@ async fn errors(lake: &Lake) -> Vec<(&'static str, CoreError)> {
         ("HEAD", lake.head(&key).await.map(drop).unwrap_err()),
         ("LIST of files", lake.list_files("files", "a", PATIENT).await.map(drop).unwrap_err()),
         ("PUT of a file", lake.write_file("part", body).await.unwrap_err()),
-        ("creating", create::create(lake, &[]).await.unwrap_err()),
+        ("creating", create::create(lake, create::NewTable::Bytes(&[])).await.unwrap_err()),
         ("opening", open::open(lake).await.map(drop).unwrap_err()),
     ]
 }
@@ -87,7 +87,7 @@ async fn what_is_not_retryable_ends_at_once() {
             lake.list_versions(None, 1).await.map(drop).unwrap_err(),
             lake.read_file(&Path::from("queue/part")).await.map(drop).unwrap_err(),
             lake.write_file("part", body).await.unwrap_err(),
-            create::create(&lake, &[]).await.unwrap_err(),
+            create::create(&lake, create::NewTable::Bytes(&[])).await.unwrap_err(),
             open::open(&lake).await.map(drop).unwrap_err(),
         ] {
             assert!(!matches!(error, CoreError::Stalled { .. }), "{error}");

@@ -14,6 +14,7 @@ use parquet::file::properties::{EnabledStatistics, WriterProperties};
 use parquet::schema::types::ColumnPath;
 use serde::{Deserialize, Serialize};
 
+use super::write_rows::RowWriter;
 use super::{CREATED_BY, DATA_BYTES, HANDED_OVER, checksum};
 use crate::data::batch::Batch;
 use crate::data::columns::{DATA, DUE_US, KEY, PRODUCER, SEQ};
@@ -43,6 +44,16 @@ pub enum DataCompression {
     Lz4,
     /// More, at level 1
     Zstd,
+}
+
+impl DataCompression {
+    fn codec(self) -> Compression {
+        match self {
+            Self::None => Compression::UNCOMPRESSED,
+            Self::Lz4 => Compression::LZ4_RAW,
+            Self::Zstd => Compression::ZSTD(ZstdLevel::default()),
+        }
+    }
 }
 
 /// How data files are written.
@@ -78,12 +89,29 @@ impl Batch {
 /// Encodes a batch. Fails if only some of its messages have a key or a due time. Any other error is a bug of ours or of the
 /// Parquet crate.
 pub(crate) fn encode(
-    batch: Batch,
+    mut batch: Batch,
     producer: i32,
     first_seq: u64,
     format: DataFormat,
 ) -> Result<Bytes, String> {
     let DataFormat { encoding, compression } = format;
+    let mut metadata = Vec::new();
+    if let Some(sealed_us) = batch.sealed_us.filter(|_| !batch.handed_over.is_empty()) {
+        let mut runs = String::new();
+        write_runs(&batch.handed_over, sealed_us, &mut runs);
+        metadata.push(KeyValue::new(HANDED_OVER.to_owned(), runs));
+    }
+    if let Some(mut rows) = batch.rows.take() {
+        let properties = WriterProperties::builder()
+            .set_key_value_metadata(Some(metadata))
+            .set_compression(compression.codec());
+        let write = || {
+            let mut writer = RowWriter::new(rows.schema(), properties)?;
+            writer.write(&rows.finish())?;
+            writer.finish()
+        };
+        return write().map_err(|error| error.to_string());
+    }
     let rows = batch.len();
     let payload_bytes = batch.bytes();
     let key_bytes = batch.keys.as_ref().map_or(0, |keys| keys.text.len());
@@ -106,23 +134,13 @@ pub(crate) fn encode(
     });
     let due_us = (!batch.due_us.is_empty())
         .then(|| -> (&str, ArrayRef) { (DUE_US, Arc::new(Int64Array::from(batch.due_us))) });
-    let mut metadata = Vec::new();
     if encoding == DataEncoding::Prefix {
         metadata.push(KeyValue::new(DATA_BYTES.to_owned(), payload_bytes.to_string()));
-    }
-    if let Some(sealed_us) = batch.sealed_us.filter(|_| !batch.handed_over.is_empty()) {
-        let mut runs = String::new();
-        write_runs(&batch.handed_over, sealed_us, &mut runs);
-        metadata.push(KeyValue::new(HANDED_OVER.to_owned(), runs));
     }
     let mut properties = WriterProperties::builder()
         .set_key_value_metadata((!metadata.is_empty()).then_some(metadata))
         .set_created_by(CREATED_BY.to_owned())
-        .set_compression(match compression {
-            DataCompression::None => Compression::UNCOMPRESSED,
-            DataCompression::Lz4 => Compression::LZ4_RAW,
-            DataCompression::Zstd => Compression::ZSTD(ZstdLevel::default()),
-        })
+        .set_compression(compression.codec())
         .set_dictionary_enabled(false)
         .set_statistics_enabled(EnabledStatistics::None)
         .set_offset_index_disabled(true)

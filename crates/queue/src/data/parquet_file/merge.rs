@@ -6,18 +6,27 @@ use bytes::Bytes;
 use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 use parquet::basic::{Compression, Encoding, ZstdLevel};
-use parquet::errors::Result as ParquetResult;
+use parquet::errors::{ParquetError, Result as ParquetResult};
 use parquet::file::properties::WriterProperties;
 use parquet::schema::types::ColumnPath;
 
-use super::{CREATED_BY, Opened, catch_panic, checksum, expect_rows};
+use super::write_rows::RowWriter;
+use super::{CREATED_BY, Data, Opened, catch_panic, checksum, expect_rows};
 use crate::data::columns::{PRODUCER, SEQ};
+
+/// How much of a file of rows is decoded at a time.
+const PART_BYTES: usize = 8 << 20;
 
 /// Makes one file with the rows of these in the same order, and with every column that any of them has. It is compressed
 /// and has statistics, since it is for readers of the table: consumers get the original files.
 pub(crate) fn merge(files: Vec<Opened>) -> Result<Bytes, String> {
     let expected = files.iter().map(|file| file.rows).sum();
-    let (merged, rows) = catch_panic(|| write(files).map_err(|error| error.to_string()))?;
+    let schema = files.first().and_then(|file| Some(file.row_reader.as_ref()?.layout.schema.clone()));
+    let write = || match schema {
+        Some(schema) => write_rows(files, &schema),
+        None => write(files),
+    };
+    let (merged, rows) = catch_panic(|| write().map_err(|error| error.to_string()))?;
     expect_rows(rows, expected).map(|()| merged)
 }
 
@@ -29,6 +38,27 @@ impl Opened {
         let read = || -> ParquetResult<()> { reader.build()?.try_for_each(|batch| Ok(batch.map(drop)?)) };
         catch_panic(|| read().map_err(|error| error.to_string())).map(|()| self)
     }
+}
+
+/// Like [`write`] for the files of a table of rows, which get its present schema.
+fn write_rows(files: Vec<Opened>, schema: &s3mq_rows::Schema) -> ParquetResult<(Bytes, u64)> {
+    let properties = WriterProperties::builder().set_compression(Compression::ZSTD(ZstdLevel::default()));
+    let (mut writer, mut count) = (RowWriter::new(schema, properties)?, 0);
+    for file in files {
+        let (mut decoder, mut is_last) = (file.decoder(0, PART_BYTES), false);
+        while !is_last {
+            let part = decoder.next_part().map_err(ParquetError::General)?;
+            part.mismatch.map_or(Ok(()), |mismatch| Err(ParquetError::General(mismatch)))?;
+            for chunk in &part.chunks {
+                if let Data::Rows(rows) = &chunk.data {
+                    writer.write(&rows.0)?;
+                    count += chunk.len() as u64;
+                }
+            }
+            is_last = part.is_last;
+        }
+    }
+    Ok((writer.finish()?, count))
 }
 
 /// Returns the merged file and its number of rows.

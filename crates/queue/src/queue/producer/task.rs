@@ -16,6 +16,7 @@ use crate::produce::cadence::Cadence;
 use crate::produce::fence::{Fence, Fenced};
 use crate::produce::producer::{Producer, ProducerOptions, Tip};
 use crate::storage::{LOOK_INTERVAL, MAX_BACKOFF};
+use crate::table::access::Access;
 
 /// The messages of a batch run out of time together. So one that is held up is closed after this part of their time.
 const PARTS_OF_THE_TIMEOUT: u32 = 32;
@@ -63,7 +64,8 @@ impl Shared {
             let place = self.rules.lake.describe();
             tracing::warn!("{error}; the producer of {place} goes on once the store takes commits again");
             let known = self.state.lock().closed.progress();
-            let fence = Fence::new(&self.rules.lake, self.rules.anchor.clone(), by, known, epochs.tip.asked);
+            let fence = Fence::new(&self.rules.lake, self.rules.anchor.clone(), by, known, epochs.tip.asked)
+                .with_access(Access::to_write(self.rules.schema.as_ref()));
             let fenced = async {
                 // Epochs that fail at once must not fill the log with their ends.
                 sleep_until(epochs.tip.asked + MAX_BACKOFF).await;

@@ -16,6 +16,7 @@ use crate::error::CoreError;
 use crate::log::entry::{Entry, LiveFile, StoredFile, Txn, commit_of_expired, commit_of_nothing};
 use crate::log::lake::Lake;
 use crate::random;
+use crate::table::access::Access;
 use crate::table::identity::has_table;
 use crate::table::ownership::{delete, is_made_by_s3mq};
 use crate::table::transaction::{TxnProposal, last_transactions};
@@ -66,7 +67,7 @@ async fn try_repair(lake: &Lake, version: u64, entry: &Bytes, files: &[StoredFil
     if let Some(id) = first.and_then(|first| Entry::parse(&first).ok()?.table_id) {
         new.found_table(&id, false, tip)?;
     }
-    let mut committer = Committer::after(new.clone(), tip, asked);
+    let mut committer = Committer::after(new.clone(), tip, asked).with_access(Access::Maintain);
     while committer.tip() + 1 < version {
         let commit_id = random::id();
         let entry = commit_of_nothing(commit_id, new.store().now_ms());
@@ -99,5 +100,9 @@ async fn undo(lake: &Lake, version: u64, entry: &Bytes) -> Result<(), CoreError>
     let entry = commit_of_expired(commit_id, lake.store().now_ms(), &Vec::from_iter(&gone)).into();
     let (inner, last) = (Fixed { commit_id, entry }, &mut HashMap::new());
     let mut proposal = TxnProposal { lake, inner, transactions: &transactions, last };
-    Committer::after(lake.clone(), version, asked).commit_proposal(&mut proposal).await.map(drop)
+    Committer::after(lake.clone(), version, asked)
+        .with_access(Access::Maintain)
+        .commit_proposal(&mut proposal)
+        .await
+        .map(drop)
 }

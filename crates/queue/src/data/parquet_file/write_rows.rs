@@ -1,0 +1,44 @@
+//! Encodes rows, for a producer and for a compaction.
+
+use arrow_array::RecordBatch;
+use bytes::Bytes;
+use parquet::arrow::arrow_writer::ArrowWriterOptions;
+use parquet::arrow::{ArrowSchemaConverter, ArrowWriter};
+use parquet::errors::Result;
+use parquet::file::properties::{EnabledStatistics, WriterPropertiesBuilder};
+use s3mq_rows::Schema;
+
+use super::{CREATED_BY, checksum};
+
+/// Writes one data file.
+pub(super) struct RowWriter {
+    writer: ArrowWriter<Vec<u8>>,
+}
+
+impl RowWriter {
+    pub(super) fn new(schema: &Schema, properties: WriterPropertiesBuilder) -> Result<Self> {
+        // Only with statistics does the footer have the size of strings without their dictionary.
+        let mut properties = properties
+            .set_created_by(CREATED_BY.to_owned())
+            .set_statistics_enabled(EnabledStatistics::Chunk)
+            .set_offset_index_disabled(true);
+        // The bounds of floats leave NaN out, and readers skip it by them.
+        let leaves = ArrowSchemaConverter::new().convert(schema.arrow())?;
+        for leaf in schema.leaves_without_footer_statistics() {
+            let path = leaves.column(leaf).path().clone();
+            properties = properties.set_column_statistics_enabled(path, EnabledStatistics::None);
+        }
+        let options =
+            ArrowWriterOptions::new().with_properties(properties.build()).with_skip_arrow_metadata(true);
+        let writer = ArrowWriter::try_new_with_options(Vec::new(), schema.arrow().clone(), options)?;
+        Ok(Self { writer })
+    }
+
+    pub(super) fn write(&mut self, rows: &RecordBatch) -> Result<()> {
+        self.writer.write(rows)
+    }
+
+    pub(super) fn finish(self) -> Result<Bytes> {
+        checksum::finish(self.writer)
+    }
+}
