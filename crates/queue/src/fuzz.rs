@@ -68,6 +68,7 @@ impl LogEntry {
                 size: add.size,
                 data_bytes: 0,
                 upload: None,
+                stats: None,
                 origin,
                 stamps,
             })
@@ -84,7 +85,10 @@ mod tests {
     fn decodes_all_pages_of_a_file() {
         for messages in [1_000, 100_000] {
             let batch = (0..messages).map(|_| "1724403133.066217").collect();
-            assert_eq!(decode(parquet_file::encode(batch, 0, 0, Default::default()).unwrap()), Ok(messages));
+            assert_eq!(
+                decode(parquet_file::encode(batch, 0, 0, Default::default()).unwrap().body),
+                Ok(messages)
+            );
         }
     }
 }

@@ -63,7 +63,7 @@ mod tests {
     fn commit(messages: Range<u64>, cut: usize) -> String {
         let origin = Origin { by: BY, first_seq: messages.start, rows: messages.end - messages.start };
         let (path, stamps) = ("part".to_owned(), ProducerStamps::parse("0 0 0 0").unwrap());
-        let file = StoredFile { path, size: 1, data_bytes: 1, origin, stamps, upload: None };
+        let file = StoredFile { path, size: 1, data_bytes: 1, origin, stamps, upload: None, stats: None };
         let entry = String::from_utf8(commit_of_files(Uuid::nil(), 0, &[file])).unwrap();
         entry.lines().take(3 - cut).collect::<Vec<_>>().join("\n")
     }

@@ -6,6 +6,7 @@ mod encode;
 mod guard;
 mod merge;
 mod read_rows;
+mod statistics;
 mod write_rows;
 
 use std::panic::{self, AssertUnwindSafe};
@@ -23,6 +24,7 @@ pub(crate) use self::encode::encode;
 pub use self::encode::{DataCompression, DataEncoding, DataFormat};
 pub(crate) use self::merge::merge;
 use self::read_rows::{RowReader, with_int96_in_microseconds};
+pub(crate) use self::statistics::statistics_in;
 use super::columns::{DEAD_LETTER, Layout, PartitionValues, Physical};
 use super::stamps::parse_runs;
 
@@ -34,6 +36,20 @@ const HANDED_OVER: &str = "s3mq.handedOver";
 
 /// The `created_by` field of our files.
 pub(crate) const CREATED_BY: &str = concat!("s3mq ", env!("CARGO_PKG_VERSION"));
+
+/// A data file that s3mq has made.
+#[derive(Debug)]
+pub(crate) struct Encoded {
+    pub body: Bytes,
+    /// For its `add`. A file of bytes has only its number of rows there.
+    pub stats: Option<String>,
+}
+
+impl From<Bytes> for Encoded {
+    fn from(body: Bytes) -> Self {
+        Self { body, stats: None }
+    }
+}
 
 /// A data file of any writer, with its footer read.
 pub(crate) struct Opened {

@@ -212,6 +212,13 @@ pub(crate) struct AddLine {
     deletion_vector: Option<IgnoredAny>,
 }
 
+/// All that a queue needs of the statistics.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct StatsLine {
+    num_records: u64,
+}
+
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct RemoveLine {
@@ -322,8 +329,8 @@ pub(crate) fn decode_path(path: &str) -> Result<String, String> {
 impl AddLine {
     pub(crate) fn resolve(self) -> Result<Add, String> {
         let path = decode_path(&self.path)?;
-        let stats = self.stats.and_then(|stats| serde_json::from_str::<Value>(&stats).ok());
-        let rows = stats.and_then(|stats| stats["numRecords"].as_u64());
+        let stats = self.stats.and_then(|stats| serde_json::from_str::<StatsLine>(&stats).ok());
+        let rows = stats.map(|stats| stats.num_records);
         let origin = self.tags.as_ref().and_then(origin_of_tags);
         let text = |value: &Value| match value {
             Value::Null => None,
@@ -353,6 +360,8 @@ pub(crate) struct StoredFile {
     pub data_bytes: u64,
     pub origin: Origin,
     pub stamps: ProducerStamps,
+    /// The statistics of a file of rows, if they are known.
+    pub stats: Option<String>,
     /// Its bytes, and when their PUT was sent on the boot-time clock; `None` for another producer's file.
     pub upload: Option<(Bytes, u64)>,
 }
@@ -377,8 +386,8 @@ pub(crate) fn commit_of_files(commit_id: Uuid, now_us: i64, files: &[StoredFile]
         }});
         push_line(&mut lines, &txn);
     }
-    for StoredFile { path, size, origin, .. } in files {
-        let mut add = add_action(path, *size, origin.rows, now_ms, true);
+    for StoredFile { path, size, origin, stats, .. } in files {
+        let mut add = add_action(path, *size, stats_or_count(stats.as_deref(), origin.rows), now_ms, true);
         add["add"]["tags"] = json!({
             "s3mq.producer": origin.by.producer.to_string(),
             "s3mq.epoch": origin.by.epoch,
@@ -396,7 +405,7 @@ pub(crate) fn commit_of_file(commit_id: Uuid, now_ms: i64, (path, size, rows): (
     info["operationParameters"] = json!({ "mode": "Append" });
     let mut lines = Vec::with_capacity(1024);
     push_line(&mut lines, &json!({ "commitInfo": info }));
-    push_line(&mut lines, &add_action(path, size, rows, now_ms, true));
+    push_line(&mut lines, &add_action(path, size, stats_or_count(None, rows), now_ms, true));
     lines
 }
 
@@ -462,10 +471,17 @@ pub(crate) fn commit_of_compaction(
     files: &[&LiveFile],
     compacted: &LiveFile,
     rows: u64,
+    stats: Option<&str>,
 ) -> Vec<u8> {
     let mut info = commit_info("OPTIMIZE", commit_id, now_ms);
     info["isBlindAppend"] = json!(false);
-    let add = add_action(&compacted.path, compacted.size, rows, compacted.committed_ms, false);
+    let add = add_action(
+        &compacted.path,
+        compacted.size,
+        stats_or_count(stats, rows),
+        compacted.committed_ms,
+        false,
+    );
     let mut lines = Vec::with_capacity(256 * (files.len() + 2));
     push_line(&mut lines, &json!({ "commitInfo": info }));
     push_line(&mut lines, &add);
@@ -502,15 +518,19 @@ fn commit_info(operation: &str, commit_id: Uuid, now_ms: i64) -> Value {
 }
 
 /// The action that adds a data file. `data_change` says whether its rows are new to the table.
-fn add_action(path: &str, size: u64, rows: u64, modified_ms: i64, data_change: bool) -> Value {
+fn add_action(path: &str, size: u64, stats: String, modified_ms: i64, data_change: bool) -> Value {
     json!({ "add": {
         "path": path,
         "partitionValues": {},
         "size": size,
         "modificationTime": modified_ms,
         "dataChange": data_change,
-        "stats": format!("{{\"numRecords\":{rows}}}"),
+        "stats": stats,
     }})
+}
+
+fn stats_or_count(stats: Option<&str>, rows: u64) -> String {
+    stats.map_or_else(|| format!("{{\"numRecords\":{rows}}}"), str::to_owned)
 }
 
 fn push_line(lines: &mut Vec<u8>, action: &Value) {

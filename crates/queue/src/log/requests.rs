@@ -230,6 +230,14 @@ impl Lake {
         self.store().in_window(self.read_hedged(Hedge::BacklogGet, key, size)).await
     }
 
+    /// The last `bytes` bytes of a data file of this size.
+    pub(crate) async fn read_end_of_file(&self, key: &Path, size: u64, bytes: u64) -> Body {
+        let range = Some((size.saturating_sub(bytes)..size).into());
+        let options = GetOptions { range, ..GetOptions::default() };
+        let get = |_| get(self.store().objects().clone(), key.clone(), options.clone());
+        Ok(self.store().hedged(Hedge::Get, size.min(bytes), get).await?.0)
+    }
+
     async fn read_hedged(&self, hedge: Hedge, key: &Path, size: u64) -> Body {
         let get = |_| get(self.store().objects().clone(), key.clone(), GetOptions::default());
         Ok(self.store().hedged(hedge, size, get).await?.0)

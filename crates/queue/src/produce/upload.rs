@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use crate::blocking::offload;
 use crate::data::batch::Batch;
-use crate::data::parquet_file::{DataFormat, encode};
+use crate::data::parquet_file::{DataFormat, Encoded, encode};
 use crate::data::stamps::ProducerStamps;
 use crate::error::CoreError;
 use crate::log::announcement::{After, Announcement};
@@ -54,7 +54,8 @@ pub(crate) async fn store_batch(
         (body, thread_cpu_us() - begun_us)
     };
     let (body, encoding_us) = offload(bytes, encode).await?;
-    let body = body.map_err(|error| CoreError::Batch(format!("could not be encoded as Parquet: {error}")))?;
+    let Encoded { body, stats } =
+        body.map_err(|error| CoreError::Batch(format!("could not be encoded as Parquet: {error}")))?;
     let encoded_us = anchor.now_us();
     // Waiting for room, for a thread or for the processor doesn't count as encoding.
     let queued_us = (encoded_us - encoding_us).max(sealed_us.min(encoded_us));
@@ -75,7 +76,7 @@ pub(crate) async fn store_batch(
     let upload = Some((body.clone(), boottime_ns()));
     let (path, _) = lake.store().hedged(Hedge::Put, size, put).await?;
     let stamps = ProducerStamps { handed_over, sealed_us, queued_us, encoded_us, stored_us: anchor.now_us() };
-    Ok(StoredFile { path, size, data_bytes: bytes as u64, origin, stamps, upload })
+    Ok(StoredFile { path, size, data_bytes: bytes as u64, origin, stamps, stats, upload })
 }
 
 /// A commit that adds files of our own.

@@ -11,7 +11,7 @@ use super::age::youngest_ms;
 use super::change::Change;
 use crate::blocking::offload;
 use crate::data::columns::{Layout, RowLayout};
-use crate::data::parquet_file::{self, Opened};
+use crate::data::parquet_file::{self, Encoded, Opened};
 use crate::error::CoreError;
 use crate::log::entry::{LiveFile, commit_of_compaction};
 use crate::log::lake::Lake;
@@ -87,8 +87,8 @@ async fn replace<'a>(
         return Ok(0);
     }
     let bytes: u64 = files.iter().map(|file| file.size).sum();
-    let body = match offload(bytes as usize, || parquet_file::merge(opened)).await? {
-        Ok(body) => body,
+    let Encoded { body, stats } = match offload(bytes as usize, || parquet_file::merge(opened)).await? {
+        Ok(merged) => merged,
         Err(problem) => {
             tracing::warn!("{} data files of {} stay as they are: {problem}", files.len(), lake.describe());
             return Ok(0);
@@ -103,7 +103,14 @@ async fn replace<'a>(
     lake.write_file(&merged.path, body).await?;
     let rows = files.iter().filter_map(|file| file.origin).map(|origin| origin.rows).sum();
     let commit_id = random::id();
-    let entry = Bytes::from(commit_of_compaction(commit_id, lake.store().now_ms(), &files, &merged, rows));
+    let entry = Bytes::from(commit_of_compaction(
+        commit_id,
+        lake.store().now_ms(),
+        &files,
+        &merged,
+        rows,
+        stats.as_deref(),
+    ));
     committer.commit_proposal(&mut Change { lake, commit_id, entry }).await?;
     Ok(files.len() as u64)
 }

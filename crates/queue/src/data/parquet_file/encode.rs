@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use arrow_array::{ArrayRef, BinaryArray, Int32Array, Int64Array, RecordBatch, StringArray};
 use arrow_buffer::{Buffer, OffsetBuffer, ScalarBuffer};
-use bytes::Bytes;
 use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_writer::ArrowWriterOptions;
 use parquet::basic::{Compression, Encoding, ZstdLevel};
@@ -15,7 +14,7 @@ use parquet::schema::types::ColumnPath;
 use serde::{Deserialize, Serialize};
 
 use super::write_rows::RowWriter;
-use super::{CREATED_BY, DATA_BYTES, HANDED_OVER, checksum};
+use super::{CREATED_BY, DATA_BYTES, Encoded, HANDED_OVER, checksum};
 use crate::data::batch::Batch;
 use crate::data::columns::{DATA, DUE_US, KEY, PRODUCER, SEQ};
 use crate::data::stamps::write_runs;
@@ -82,7 +81,7 @@ impl Batch {
     /// # Errors
     /// If they can't be encoded. The text says why.
     pub fn file_bytes(self, format: DataFormat) -> Result<u64, String> {
-        encode(self, 0, 0, format).map(|file| file.len() as u64)
+        encode(self, 0, 0, format).map(|file| file.body.len() as u64)
     }
 }
 
@@ -93,7 +92,7 @@ pub(crate) fn encode(
     producer: i32,
     first_seq: u64,
     format: DataFormat,
-) -> Result<Bytes, String> {
+) -> Result<Encoded, String> {
     let DataFormat { encoding, compression } = format;
     let mut metadata = Vec::new();
     if let Some(sealed_us) = batch.sealed_us.filter(|_| !batch.handed_over.is_empty()) {
@@ -176,7 +175,7 @@ pub(crate) fn encode(
         let rows = RecordBatch::try_from_iter(columns.into_iter().chain(keys).chain(due_us))?;
         let mut writer = ArrowWriter::try_new_with_options(file, rows.schema(), options)?;
         writer.write(&rows)?;
-        checksum::finish(writer)
+        checksum::finish(writer).map(Encoded::from)
     };
     write().map_err(|error| error.to_string())
 }

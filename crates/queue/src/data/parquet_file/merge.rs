@@ -2,7 +2,6 @@
 
 use arrow_array::{RecordBatch, new_null_array};
 use arrow_schema::{FieldRef, Schema, SchemaRef};
-use bytes::Bytes;
 use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 use parquet::basic::{Compression, Encoding, ZstdLevel};
@@ -11,7 +10,7 @@ use parquet::file::properties::WriterProperties;
 use parquet::schema::types::ColumnPath;
 
 use super::write_rows::RowWriter;
-use super::{CREATED_BY, Data, Opened, catch_panic, checksum, expect_rows};
+use super::{CREATED_BY, Data, Encoded, Opened, catch_panic, checksum, expect_rows};
 use crate::data::columns::{PRODUCER, SEQ};
 
 /// How much of a file of rows is decoded at a time.
@@ -19,7 +18,7 @@ const PART_BYTES: usize = 8 << 20;
 
 /// Makes one file with the rows of these in the same order, and with every column that any of them has. It is compressed
 /// and has statistics, since it is for readers of the table: consumers get the original files.
-pub(crate) fn merge(files: Vec<Opened>) -> Result<Bytes, String> {
+pub(crate) fn merge(files: Vec<Opened>) -> Result<Encoded, String> {
     let expected = files.iter().map(|file| file.rows).sum();
     let schema = files.first().and_then(|file| Some(file.row_reader.as_ref()?.layout.schema.clone()));
     let write = || match schema {
@@ -41,7 +40,7 @@ impl Opened {
 }
 
 /// Like [`write`] for the files of a table of rows, which get its present schema.
-fn write_rows(files: Vec<Opened>, schema: &s3mq_rows::Schema) -> ParquetResult<(Bytes, u64)> {
+fn write_rows(files: Vec<Opened>, schema: &s3mq_rows::Schema) -> ParquetResult<(Encoded, u64)> {
     let properties = WriterProperties::builder().set_compression(Compression::ZSTD(ZstdLevel::default()));
     let (mut writer, mut count) = (RowWriter::new(schema, properties)?, 0);
     for file in files {
@@ -62,7 +61,7 @@ fn write_rows(files: Vec<Opened>, schema: &s3mq_rows::Schema) -> ParquetResult<(
 }
 
 /// Returns the merged file and its number of rows.
-fn write(files: Vec<Opened>) -> ParquetResult<(Bytes, u64)> {
+fn write(files: Vec<Opened>) -> ParquetResult<(Encoded, u64)> {
     let nullable = |file: &Opened| {
         let fields = file.footer.schema().fields().iter();
         Schema::new(fields.map(|field| field.as_ref().clone().with_nullable(true)).collect::<Vec<_>>())
@@ -90,5 +89,5 @@ fn write(files: Vec<Opened>) -> ParquetResult<(Bytes, u64)> {
             rows += batch.num_rows() as u64;
         }
     }
-    Ok((checksum::finish(writer)?, rows))
+    Ok((checksum::finish(writer)?.into(), rows))
 }

@@ -1,18 +1,18 @@
 //! Encodes rows, for a producer and for a compaction.
 
 use arrow_array::RecordBatch;
-use bytes::Bytes;
 use parquet::arrow::arrow_writer::ArrowWriterOptions;
 use parquet::arrow::{ArrowSchemaConverter, ArrowWriter};
 use parquet::errors::Result;
 use parquet::file::properties::{EnabledStatistics, WriterPropertiesBuilder};
-use s3mq_rows::Schema;
+use s3mq_rows::{Schema, Stats};
 
-use super::{CREATED_BY, checksum};
+use super::{CREATED_BY, Encoded, checksum, statistics};
 
 /// Writes one data file.
 pub(super) struct RowWriter {
     writer: ArrowWriter<Vec<u8>>,
+    stats: Stats,
 }
 
 impl RowWriter {
@@ -31,14 +31,17 @@ impl RowWriter {
         let options =
             ArrowWriterOptions::new().with_properties(properties.build()).with_skip_arrow_metadata(true);
         let writer = ArrowWriter::try_new_with_options(Vec::new(), schema.arrow().clone(), options)?;
-        Ok(Self { writer })
+        Ok(Self { writer, stats: Stats::new(schema) })
     }
 
     pub(super) fn write(&mut self, rows: &RecordBatch) -> Result<()> {
+        self.stats.add(rows);
         self.writer.write(rows)
     }
 
-    pub(super) fn finish(self) -> Result<Bytes> {
-        checksum::finish(self.writer)
+    pub(super) fn finish(mut self) -> Result<Encoded> {
+        let stats = self.stats.to_json();
+        self.writer.append_key_value_metadata(statistics::entry(&stats));
+        Ok(Encoded { body: checksum::finish(self.writer)?, stats: Some(stats) })
     }
 }

@@ -20,6 +20,7 @@ fn what_a_commit_writes_reads_back() {
         size: 10 + n,
         data_bytes: 100,
         upload: None,
+        stats: None,
         origin: Origin { by, first_seq: n * 100, rows: 100 },
         stamps: stamps.clone(),
     };
@@ -95,7 +96,7 @@ proptest! {
         let file = StoredFile {
             path: "part%20.parquet".to_owned(),
             size: 10,
-            data_bytes: 10, upload: None,
+            data_bytes: 10, upload: None, stats: None,
             origin: Origin { by: by(), first_seq: 0, rows: 100 },
             stamps,
         };

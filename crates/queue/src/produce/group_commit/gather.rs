@@ -193,6 +193,7 @@ impl Gatherer {
                     size,
                     data_bytes: 0,
                     upload: None,
+                    stats: None,
                     origin,
                     stamps,
                 },

@@ -12,6 +12,7 @@
 
 mod gather;
 mod peers;
+mod statistics;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -198,6 +199,10 @@ impl GroupCommit {
             let is_new = |origin: Origin| Some(&origin.first_seq) >= self.next_seqs.get(&origin.by);
             let gathered = self.gatherer.gather(own, versions).await?;
             self.others.extend(gathered.filter(|file| is_new(file.origin)).cloned());
+            // Only files of rows have any.
+            if own.stats.is_some() {
+                statistics::fetch(&self.lake, &mut self.others).await;
+            }
         }
         (self.commit_id, self.commit_sent_us) = (random::id(), self.anchor.now_us());
         let committed = committer.commit_proposal(self).await?;
@@ -348,7 +353,15 @@ mod tests {
         let file = |origin: &Origin| {
             let after = After { table: 0, version: 7 };
             let path = Announcement { after, origin: *origin, size: 1, stamps_us: [0; 3] }.path();
-            StoredFile { path, size: 1, data_bytes: 1, upload: None, origin: *origin, stamps: stamps.clone() }
+            StoredFile {
+                path,
+                size: 1,
+                data_bytes: 1,
+                upload: None,
+                stats: None,
+                origin: *origin,
+                stamps: stamps.clone(),
+            }
         };
         let mut group = GroupCommit::new(
             lake,

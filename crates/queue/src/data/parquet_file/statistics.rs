@@ -1,0 +1,56 @@
+//! The statistics that the log has of a data file of rows are in its footer too, for the leader of a group commit. That one
+//! reads only the end of the file, so they have a checksum of their own: a wrong bound would hide rows from queries.
+
+use parquet::file::metadata::{KeyValue, ParquetMetaDataReader};
+
+use super::{catch_panic, guard};
+
+const KEY: &str = "s3mq.stats";
+
+/// The footer's entry for these statistics.
+pub(super) fn entry(stats: &str) -> KeyValue {
+    KeyValue::new(KEY.to_owned(), format!("{}{stats}", checksum(stats)))
+}
+
+/// The statistics in the last bytes of a file; `None` unless these have all of the footer, and the statistics are intact.
+pub(crate) fn statistics_in(end: &[u8]) -> Option<String> {
+    let (before, [a, b, c, d, ..]) = end.split_last_chunk::<8>()?;
+    let footer = &before[before.len().checked_sub(u32::from_le_bytes([*a, *b, *c, *d]) as usize)?..];
+    guard::check_footer(end).ok()?;
+    let decode = || ParquetMetaDataReader::decode_metadata(footer).map_err(|error| error.to_string());
+    let footer = catch_panic(decode).ok()?;
+    let entry = footer.file_metadata().key_value_metadata()?.iter().find(|entry| entry.key == KEY)?;
+    let (sum, stats) = entry.value.as_deref()?.split_at_checked(8)?;
+    (sum == checksum(stats)).then(|| stats.to_owned())
+}
+
+fn checksum(stats: &str) -> String {
+    format!("{:08x}", crc32fast::hash(stats.as_bytes()))
+}
+
+#[cfg(test)]
+mod tests {
+    use s3mq_rows::Schema;
+
+    use super::super::{Encoded, encode};
+    use super::*;
+    use crate::data::batch::Batch;
+
+    #[test]
+    fn the_end_of_a_file_gives_its_statistics_or_none() {
+        let schema =
+            Schema::from_json(r#"{"type":"struct","fields":[{"name":"id","type":"long"}]}"#).unwrap();
+        let mut batch = Batch::new(Some(&schema));
+        batch.rows.as_mut().unwrap().push_json(br#"{"id":7}"#).unwrap();
+        let Encoded { body, stats } = encode(batch, 0, 0, Default::default()).unwrap();
+        assert!(stats.as_ref().unwrap().contains(r#""maxValues":{"id":7}"#));
+        assert_eq!(statistics_in(&body[4..]), stats);
+        for place in 0..body.len() {
+            let mut damaged = body.to_vec();
+            damaged[place] ^= 1;
+            for found in [statistics_in(&damaged), statistics_in(&body[place..])] {
+                assert!(found.is_none() || found == stats, "{found:?}");
+            }
+        }
+    }
+}
