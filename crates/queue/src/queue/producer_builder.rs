@@ -35,6 +35,7 @@ pub struct ProducerBuilder {
     key: Option<String>,
     retention: Option<Duration>,
     keep_unacknowledged: bool,
+    compact: bool,
 }
 
 impl ProducerBuilder {
@@ -51,6 +52,7 @@ impl ProducerBuilder {
             key: None,
             retention: None,
             keep_unacknowledged: false,
+            compact: false,
         }
     }
 
@@ -89,6 +91,12 @@ impl ProducerBuilder {
     /// Has [`retention`](Self::retention) leave messages that a subscription hasn't acknowledged, however old they are.
     pub fn keep_unacknowledged(self, keep_unacknowledged: bool) -> Self {
         Self { keep_unacknowledged, ..self }
+    }
+
+    /// Has each round of [`retention`](Self::retention) merge small data files, a thousand into one, so that queries stay
+    /// fast. Rounds then come at least once in a thousand commit intervals, or once a minute if that is longer.
+    pub fn compact(self, compact: bool) -> Self {
+        Self { compact, ..self }
     }
 
     /// With `true`, opening fails if the table has no column for keys. With `false`, a new table gets none, and keys are
@@ -169,12 +177,12 @@ impl ProducerBuilder {
         let retention = self.retention.map(|retention| RetentionOptions {
             retention,
             deleted_file_retention: RetentionOptions::DELETED_FILE_RETENTION,
-            compact: false,
+            compact: self.compact,
             files_a_commit: RetentionOptions::FILES_A_COMMIT,
             keep_unacknowledged: self.keep_unacknowledged,
             clear_append_only: false,
         });
-        let background = JoinSet::from_iter(retention.map(|options| retain(lake.clone(), options)));
+        let background = JoinSet::from_iter(retention.map(|options| retain(lake.clone(), options, interval)));
         let rules = Rules {
             interval,
             is_in_group: self.group_commit,
@@ -193,6 +201,9 @@ impl ProducerBuilder {
         check_duration("commit_interval", self.commit_interval, Duration::ZERO)?;
         if let Some(retention) = self.retention {
             check_duration("retention", retention, RetentionOptions::MIN_RETENTION)?;
+        }
+        if self.compact && self.retention.is_none() {
+            return Err(Error::invalid("compact needs a retention, which may be up to 100 years".to_owned()));
         }
         if self.group_commit && self.commit_interval < Cadence::MIN_INTERVAL {
             return Err(Error::invalid("group_commit needs a commit_interval of at least 1 ms".to_owned()));
@@ -220,6 +231,8 @@ async fn check_expirable(lake: &Lake, opened: &Opened) -> Result<(), Error> {
 
 /// The shortest pause between two rounds of retention.
 const MIN_PAUSE: Duration = Duration::from_secs(5);
+/// Compaction alone has rounds come no more often than this, since each makes a checkpoint and lists the table.
+const MIN_PAUSE_TO_COMPACT: Duration = Duration::from_secs(60);
 
 impl RetentionOptions {
     /// How long a data file is kept by default after it has left the table.
@@ -231,14 +244,21 @@ impl RetentionOptions {
     }
 }
 
+/// The pause between two rounds beside a producer with this commit interval.
+fn pause(options: &RetentionOptions, interval: Duration) -> Duration {
+    let until_enough_files = interval.saturating_mul(options.files_a_commit as u32).max(MIN_PAUSE_TO_COMPACT);
+    let pause = RetentionOptions::pause_for(options.retention);
+    if options.compact { pause.min(until_enough_files) } else { pause }
+}
+
 /// Maintains the table until the future is dropped. After a round that failed, the next one has more to do.
-async fn retain(lake: Lake, options: RetentionOptions) {
+async fn retain(lake: Lake, options: RetentionOptions, interval: Duration) {
     // The first round comes early: a producer may never live for a whole pause.
     tokio::time::sleep(MIN_PAUSE).await;
     loop {
         if let Err(error) = maintain(&lake, &options).await {
             tracing::warn!("a round of retention failed: {error}");
         }
-        tokio::time::sleep(RetentionOptions::pause_for(options.retention)).await;
+        tokio::time::sleep(pause(&options, interval)).await;
     }
 }

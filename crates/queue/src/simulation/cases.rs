@@ -2,6 +2,7 @@
 
 mod absence;
 mod closing;
+mod compaction;
 mod integrity;
 mod long_leases;
 mod outages;

@@ -1,0 +1,25 @@
+//! A producer keeps its table small by itself.
+
+use super::*;
+use crate::retention::RetentionOptions;
+use crate::table::live_files::live_files;
+use crate::table::open::open;
+
+#[test]
+fn a_producer_compacts_long_before_anything_expires() {
+    determinism::run(0, async {
+        let (_connection, lake) = table(&Arc::default()).await;
+        let schema =
+            Schema::from_json(r#"{"type":"struct","fields":[{"name":"id","type":"long"}]}"#).unwrap();
+        let builder =
+            Queue::from_checked(lake.clone()).producer().schema(schema).checkpoint_interval(0).compact(true);
+        assert_eq!(builder.clone().open().await.unwrap_err().kind(), ErrorKind::Invalid);
+        let producer = builder.retention(86_400 * SECOND).commit_interval(SECOND / 50).open().await.unwrap();
+        for id in 0..=RetentionOptions::FILES_A_COMMIT {
+            producer.send(format!(r#"{{"id":{id}}}"#)).await.unwrap().await.unwrap();
+        }
+        sleep(60 * SECOND).await;
+        let files = live_files(&lake, open(&lake).await.unwrap().version).await.unwrap();
+        assert_eq!(files.iter().map(|file| file.rows).collect::<Vec<_>>(), [Some(1_000), Some(1)]);
+    });
+}
