@@ -33,6 +33,26 @@ LOCAL = {
     "spark.databricks.delta.retentionDurationCheck.enabled": "false",
     "spark.hadoop.fs.s3a.aws.credentials.provider": "org.apache.hadoop.fs.s3a.SimpleAWSCredentialsProvider",
 }
+# Each column's type, a value in SQL, and the same as `receive` prints it.
+EVERY_TYPE = {
+    "flag": ("BOOLEAN", "true", "true"),
+    "tiny": ("BYTE", "-128", "-128"),
+    "small": ("SHORT", "32767", "32767"),
+    "whole": ("INT", "-2147483648", "-2147483648"),
+    "big": ("LONG", "9007199254740993", "9007199254740993"),
+    "single": ("FLOAT", "0.1", "0.1"),
+    "number": ("DOUBLE", "double('NaN')", '"NaN"'),
+    "cents": ("DECIMAL(5,2)", "-1.5", "-1.50"),
+    "price": ("DECIMAL(38,18)", "1.000000000000000001", "1.000000000000000001"),
+    "text": ("STRING", f"'{'a' * 70}😀'", f'"{"a" * 70}😀"'),
+    "bytes": ("BINARY", "X'00FF'", '"AP8="'),
+    "day": ("DATE", "DATE'1500-01-01'", '"1500-01-01"'),
+    "moment": ("TIMESTAMP", "TIMESTAMP'9999-12-31 23:59:59.123456Z'", '"9999-12-31T23:59:59.123456Z"'),
+    "naive": ("TIMESTAMP_NTZ", "TIMESTAMP_NTZ'1969-12-31 23:59:59.999999'", '"1969-12-31T23:59:59.999999"'),
+    "address": ("STRUCT<city: STRING, zip: INT>", "struct('Oslo', 1)", '{"city":"Oslo","zip":1}'),
+    "items": ("ARRAY<STRUCT<sku: STRING>>", "array(struct('a'), NULL)", '[{"sku":"a"},null]'),
+    "tags": ("MAP<INT, STRING>", "map(1, NULL, 2, 'b')", '{"1":null,"2":"b"}'),
+}
 
 
 def expect(what: str, found: object, expected: object) -> None:
@@ -83,10 +103,10 @@ class Clients:
     def command(self, table: str, arguments: str) -> list[str]:
         return [str(self.binary), *arguments.split(), "--lake-path", f"s3://{self.root}/{table}"]
 
-    def s3mq(self, table: str, arguments: str, exit_code: int = 0) -> str:
+    def s3mq(self, table: str, arguments: str, exit_code: int = 0, lines: str = "") -> str:
         """Returns the output of a command, or the error of one that is expected to fail."""
         command = self.command(table, arguments)
-        done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False)
+        done = subprocess.run(command, input=lines, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False)
         if done.returncode != exit_code:
             raise SystemExit(f"FAILED: s3mq {arguments} exits with {done.returncode}: {done.stderr}")
         return done.stderr if exit_code else done.stdout
@@ -189,6 +209,37 @@ def tables_of_spark(clients: Clients) -> None:
     clients.agree("id", "after deletion vectors were purged", 18)
 
 
+def tables_of_rows(clients: Clients) -> None:
+    columns = ", ".join(f"{name} {kind}" for name, (kind, _, _) in EVERY_TYPE.items())
+    values = ", ".join(f"CAST({value} AS {kind})" for kind, value, _ in EVERY_TYPE.values())
+    lines = [
+        "{" + ",".join(f'"{name}":{printed}' for name, (_, _, printed) in EVERY_TYPE.items()) + "}",
+        "{" + ",".join(f'"{name}":null' for name in EVERY_TYPE) + "}",
+    ]
+    partitions = "PARTITIONED BY (flag, big, number, price, text, day, moment, naive)"
+    for table, options in {"typed": "", "parts": f"{partitions} TBLPROPERTIES (delta.columnMapping.mode = 'id')"}.items():
+        clients.sql(table, f"CREATE TABLE {{t}} ({columns}) USING delta {options}")
+        clients.sql(table, f"INSERT INTO {{t}} VALUES ({values}), ({', '.join(['NULL'] * len(EVERY_TYPE))})")
+        expect(f"s3mq reads every type of `{table}`", sorted(clients.s3mq(table, "receive").splitlines()), sorted(lines))
+
+    def rows(table: str) -> list[tuple[str, str]]:
+        return sorted(map(tuple, clients.sql(table, "SELECT string(struct(*)), nvl(hex(bytes), '') FROM {t}")))
+
+    written = rows("typed")
+    Path("schema.json").write_text(clients.spark.read.format("delta").load(clients.url("typed")).schema.json())
+    for line in lines:
+        clients.s3mq("rows", "send --schema schema.json", lines=line)
+    expect("Spark reads every type that s3mq writes", rows("rows"), written)
+    scalars = [(name, kind, value) for name, (kind, value, _) in EVERY_TYPE.items() if "<" not in kind]
+    equal = " AND ".join(f"{name} = CAST({value} AS {kind})" for name, kind, value in scalars)
+    for condition in (f"{equal} AND address.zip = 1", "number > 5 AND price > 1", "address.zip IS NULL"):
+        expect(f"no bound hides {condition:.40}", len(clients.sql("rows", f"SELECT big FROM {{t}} WHERE {condition}")), 1)
+    ours = clients.spark.read.format("delta").load(clients.url("rows"))
+    expect("Spark skips files by their bounds", ours.where("big < 0").inputFiles(), [])
+    clients.s3mq("typed", "send --append-to-existing", lines="\n".join(lines))
+    expect("s3mq appends rows to Spark's table", rows("typed"), sorted(written * 2))
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("s3mq", type=Path)
@@ -201,7 +252,7 @@ def main() -> None:
         os.environ.update(SPARK_CONF_DIR=directory, SPARK_LOCAL_IP="127.0.0.1", AWS_EC2_METADATA_DISABLED="true")
         clients = Clients(binary)
         try:
-            for check in (tables_of_spark, maintained_queues, live_queue):
+            for check in (tables_of_spark, tables_of_rows, maintained_queues, live_queue):
                 check(clients)
         finally:
             clients.spark.stop()
