@@ -29,6 +29,7 @@ from ._types import (
     Position,
     ProducerOptions,
     QueueOptions,
+    Row,
     Seconds,
     Start,
     Statistics,
@@ -119,8 +120,10 @@ class Producer(BaseProducer, _Block):
     some messages: the next `flush` raises for them, and `close` does.
     """
 
-    def send(self, data: Bytes, key: Bytes | None = None) -> Confirmation:
+    def send(self, data: Bytes | Row, key: Bytes | None = None) -> Confirmation:
         """Sends bytes, or a str as UTF-8, and returns before the commit.
+
+        A table of rows takes a dict or JSON, and no `key`. A row that doesn't fit raises InvalidError, and harms no other.
 
         It waits only while the store is several batches behind. "key_shared" delivers the messages of a key in order.
         """
@@ -129,11 +132,12 @@ class Producer(BaseProducer, _Block):
     def send_batch(self, batch: ArrowArray | ArrowStream) -> Confirmation:
         """Sends the rows of an Arrow table, record batch or stream, in order and in as many commits as they need.
 
-        It has the column `data` and perhaps `key`, each binary or string. One plain array, column or Series counts
-        as `data`. A null key is no key. A null in `data` raises InvalidError, which says how many rows were sent.
+        For a table of bytes, it has the column `data` and perhaps `key`, each binary or string. One plain array, column
+        or Series counts as `data`. A null key is no key. For a table of rows, columns go by name and are converted if
+        every value fits. A null in `data`, or a row that doesn't fit, raises InvalidError, which says how many were sent.
         """
         commit = None
-        for rows in _native.RecordBatches(batch):
+        for rows in self._inner.split(batch):
             commit = wait(self._inner.send_rows(rows, commit))
         assert commit  # Even an empty table gives one record batch.
         return Confirmation(commit, self._callbacks)

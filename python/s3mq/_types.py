@@ -1,13 +1,19 @@
 """Options and results. An option that is left out or None has the default of the Rust library."""
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Literal, NamedTuple, Protocol, TypedDict
 
 Seconds = float | timedelta | str
 Bytes = bytes | bytearray | memoryview | str
+Row = Mapping[str, object]
 Start = str | int | datetime | timedelta
 SubscriptionType = Literal["exclusive", "failover", "shared", "key_shared"]
+
+
+class ArrowSchema(Protocol):
+    def __arrow_c_schema__(self) -> object: ...
 
 
 class ArrowArray(Protocol):
@@ -44,6 +50,9 @@ class ProducerOptions(TypedDict, total=False):
         store is back; False. A failed one may still be committed, but never twice, and never after a later one.
     retention: expire the table's messages that are older, at least 10 s; never. One producer of a table is enough.
     keep_unacknowledged: have retention leave what a subscription hasn't acknowledged; False.
+    compact: have retention also merge small data files, so that queries stay fast; False.
+    schema: create a table of rows with these columns, as an Arrow schema or Delta's JSON. An existing one must have them.
+    key: the column of a new table's `schema` whose values are the keys of its rows.
     keys: True requires a table with keys, False creates one without. By default a new table has them.
     max_batch_bytes: the size at which a batch is committed before its interval is over; 8 MiB.
     compression: of data files; "none".
@@ -58,6 +67,9 @@ class ProducerOptions(TypedDict, total=False):
     continue_after_outage: bool | None
     retention: Seconds | None
     keep_unacknowledged: bool | None
+    compact: bool | None
+    schema: ArrowSchema | str | bytes | None
+    key: str | None
     keys: bool | None
     max_batch_bytes: int | None
     compression: Literal["none", "lz4", "zstd"] | None
@@ -75,6 +87,7 @@ class ConsumerOptions(TypedDict, total=False):
     commit_interval: that of the producers, by which the log is polled while commits can't be predicted; 1 s.
     poll_interval: poll the log at this fixed interval, instead of when a commit is due or notified.
     max_inflight_bytes: how much is fetched ahead, or isn't acknowledged yet; 64 MiB.
+    key: the column that has the keys of rows, if the table doesn't name one. A subscription keeps it.
     ignore_removes: read past a version in which another writer removed rows, instead of failing; False.
     """
 
@@ -82,6 +95,7 @@ class ConsumerOptions(TypedDict, total=False):
     commit_interval: Seconds | None
     poll_interval: Seconds | None
     max_inflight_bytes: int | None
+    key: str | None
     ignore_removes: bool | None
 
 

@@ -39,6 +39,7 @@ from ._types import (
     Position,
     ProducerOptions,
     QueueOptions,
+    Row,
     Seconds,
     Start,
     Statistics,
@@ -151,7 +152,7 @@ class Opening(Generic[_Opened]):
 class Producer(BaseProducer, _Block):
     """See `s3mq.Producer`."""
 
-    async def send(self, data: Bytes, key: Bytes | None = None) -> Confirmation:
+    async def send(self, data: Bytes | Row, key: Bytes | None = None) -> Confirmation:
         """Returns before the commit; await the result too to wait for that. See `s3mq.Producer.send`."""
         if monotonic() > self._turn_ends:
             await self._take_turns()
@@ -160,7 +161,7 @@ class Producer(BaseProducer, _Block):
 
     async def send_batch(self, batch: ArrowArray | ArrowStream) -> Confirmation:
         """See `s3mq.Producer.send_batch`. If it is cancelled, the first rows may have been sent."""
-        batches, commit = _native.RecordBatches(batch), None
+        batches, commit = self._inner.split(batch), None
         # A stream may take any time for its next batch.
         while rows := await asyncio.to_thread(next, batches, None):
             commit = await finish(self._inner.send_rows(rows, commit))

@@ -1,5 +1,6 @@
 //! Batches in and out by Arrow's PyCapsule interface, which needs no Arrow library in Python.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use arrow_array::builder::{LargeBinaryBuilder, LargeStringBuilder};
@@ -15,7 +16,8 @@ use parking_lot::Mutex;
 use pyo3::exceptions::PyKeyboardInterrupt;
 use pyo3::prelude::*;
 use pyo3::types::PyCapsule;
-use s3mq_queue::MessageBatch;
+use s3mq_queue::rows::write_json;
+use s3mq_queue::{Confirmation, Error, MessageBatch, QueueProducer, Schema};
 
 use crate::errors::InvalidError;
 use crate::frames::{ARRAY, Frames, SCHEMA, STREAM, invalid};
@@ -23,23 +25,59 @@ use crate::frames::{ARRAY, Frames, SCHEMA, STREAM, invalid};
 const DATA: &str = "data";
 const KEY: &str = "key";
 
-/// Received messages. The types are the large ones, which no batch can overflow.
+/// Messages that were received or are to be sent. The types are the large ones, which no batch can overflow.
+#[derive(Clone)]
+pub(crate) enum Content {
+    Bytes(LargeBinaryArray),
+    /// In the form of their table's schema.
+    Rows(RecordBatch),
+}
+
+impl Content {
+    pub(crate) fn len(&self) -> usize {
+        match self {
+            Self::Bytes(data) => data.len(),
+            Self::Rows(rows) => rows.num_rows(),
+        }
+    }
+
+    /// The bytes of a message, or the JSON of a row.
+    pub(crate) fn data(&self, index: usize) -> Cow<'_, [u8]> {
+        match self {
+            Self::Bytes(data) => data.value(index).into(),
+            Self::Rows(rows) => {
+                let mut json = Vec::new();
+                write_json(rows, index, &mut json);
+                json.into()
+            }
+        }
+    }
+}
+
+/// Received messages.
 pub(crate) struct Columns {
     pub keys: LargeStringArray,
-    pub data: LargeBinaryArray,
+    pub content: Content,
 }
 
 impl Columns {
     pub(crate) fn of(batch: &MessageBatch) -> Self {
-        let mut data = LargeBinaryBuilder::with_capacity(batch.len(), batch.data().map(<[u8]>::len).sum());
-        batch.data().for_each(|message| data.append_value(message));
+        let bytes = || {
+            let mut data =
+                LargeBinaryBuilder::with_capacity(batch.len(), batch.data().map(<[u8]>::len).sum());
+            batch.data().for_each(|message| data.append_value(message));
+            Content::Bytes(data.finish())
+        };
         let mut keys = LargeStringBuilder::with_capacity(batch.len(), 0);
         keys.extend(batch.keys());
-        Self { keys: keys.finish(), data: data.finish() }
+        Self { keys: keys.finish(), content: batch.rows().map_or_else(bytes, Content::Rows) }
     }
 
     fn record_batch(&self) -> PyResult<RecordBatch> {
-        let (keys, data): (ArrayRef, ArrayRef) = (Arc::new(self.keys.clone()), Arc::new(self.data.clone()));
+        let (keys, data): (ArrayRef, ArrayRef) = match &self.content {
+            Content::Bytes(data) => (Arc::new(self.keys.clone()), Arc::new(data.clone())),
+            Content::Rows(rows) => return Ok(rows.clone()),
+        };
         RecordBatch::try_from_iter_with_nullable([(KEY, keys, true), (DATA, data, false)]).map_err(invalid)
     }
 
@@ -101,12 +139,38 @@ fn keys(column: &ArrayRef) -> Result<LargeStringArray, String> {
     text.map_err(|error| format!("the column `{KEY}` can't be read: {error}"))
 }
 
+/// The messages of a frame that follows `before` rows.
+fn bytes(frame: &StructArray, before: usize) -> Result<Rows, String> {
+    let data = frame.column_by_name(DATA).ok_or_else(|| format!("the Arrow data has no column `{DATA}`"))?;
+    let data = binary(DATA, data)?;
+    // Keys that are all null may have any type: pandas makes them floats.
+    let keys = frame.column_by_name(KEY).filter(|keys| keys.logical_null_count() < keys.len());
+    let keys = keys.map(self::keys).transpose()?;
+    if frame.null_count() + data.null_count() > 0
+        && let Some(row) = (0..data.len()).find(|&row| frame.is_null(row) || data.is_null(row))
+    {
+        return Err(format!("`{DATA}` is null in row {}; drop or fill such rows", before + row));
+    }
+    Ok(Rows { keys, content: Content::Bytes(data) })
+}
+
+/// The same for a table of rows.
+fn rows(frame: StructArray, before: usize, schema: &Schema) -> Result<Rows, String> {
+    if let Some(row) = frame.nulls().and_then(|nulls| nulls.iter().position(|is_valid| !is_valid)) {
+        return Err(format!("row {} is null; drop such rows", before + row));
+    }
+    let rows = schema.conform_frame(&frame.into()).map_err(|error| error.after_rows(before).to_string())?;
+    Ok(Rows { keys: None, content: Content::Rows(rows) })
+}
+
 /// An iterator over the record batches of an Arrow object. It yields at least one.
 #[pyclass(frozen, module = "s3mq._native")]
 pub(crate) struct RecordBatches(Mutex<Reading>);
 
 struct Reading {
     frames: Frames,
+    /// The table's, if it has rows.
+    schema: Option<Schema>,
     /// How many rows were yielded; `None` before the first batch.
     rows: Option<usize>,
 }
@@ -117,31 +181,32 @@ impl Reading {
         let Some(frame) = self.frames.next().transpose().map_err(|error| error.to_string())?.or(empty) else {
             return Ok(None);
         };
-        let data =
-            frame.column_by_name(DATA).ok_or_else(|| format!("the Arrow data has no column `{DATA}`"))?;
-        let data = binary(DATA, data)?;
-        // Keys that are all null may have any type: pandas makes them floats.
-        let keys = frame.column_by_name(KEY).filter(|keys| keys.logical_null_count() < keys.len());
-        let (keys, before) = (keys.map(self::keys).transpose()?, self.rows.unwrap_or(0));
-        if frame.null_count() + data.null_count() > 0
-            && let Some(row) = (0..data.len()).find(|&row| frame.is_null(row) || data.is_null(row))
-        {
-            return Err(format!("`{DATA}` is null in row {}; drop or fill such rows", before + row));
+        let before = self.rows.unwrap_or(0);
+        let messages = match &self.schema {
+            None => bytes(&frame, before)?,
+            Some(schema) => rows(frame, before, schema)?,
+        };
+        self.rows = Some(before + messages.len());
+        Ok(Some(messages))
+    }
+}
+
+impl RecordBatches {
+    pub(crate) fn new(batch: &Bound<'_, PyAny>, schema: Option<Schema>) -> PyResult<Self> {
+        let frames = Frames::import(batch, DATA)?;
+        if schema.is_none() {
+            check_names(frames.fields()).map_err(InvalidError::new_err)?;
+        } else if !frames.is_table() {
+            return Err(InvalidError::new_err(
+                "the table has rows, so the batch must be a table, not one column",
+            ));
         }
-        self.rows = Some(before + data.len());
-        Ok(Some(Rows { keys, data }))
+        Ok(Self(Mutex::new(Reading { frames, schema, rows: None })))
     }
 }
 
 #[pymethods]
 impl RecordBatches {
-    #[new]
-    fn new(batch: &Bound<'_, PyAny>) -> PyResult<Self> {
-        let frames = Frames::import(batch, DATA)?;
-        check_names(frames.fields()).map_err(InvalidError::new_err)?;
-        Ok(Self(Mutex::new(Reading { frames, rows: None })))
-    }
-
     fn __iter__(this: Py<Self>) -> Py<Self> {
         this
     }
@@ -166,16 +231,26 @@ impl RecordBatches {
 #[pyclass(frozen, module = "s3mq._native")]
 pub(crate) struct Rows {
     keys: Option<LargeStringArray>,
-    data: LargeBinaryArray,
+    content: Content,
 }
 
 impl Rows {
     pub(crate) fn len(&self) -> usize {
-        self.data.len()
+        self.content.len()
     }
 
-    pub(crate) fn starting_at(&self, first: usize) -> impl Iterator<Item = (Option<&str>, &[u8])> + Clone {
+    /// Sends some of those from `first` on, and returns how many.
+    pub(crate) async fn send_some(
+        &self,
+        first: usize,
+        producer: &QueueProducer,
+    ) -> Result<(usize, Confirmation), Error> {
         let key = |row| self.keys.as_ref().filter(|keys| keys.is_valid(row)).map(|keys| keys.value(row));
-        (first..self.len()).map(move |row| (key(row), self.data.value(row)))
+        match &self.content {
+            Content::Bytes(data) => {
+                producer.send_some((first..data.len()).map(|row| (key(row), data.value(row)))).await
+            }
+            Content::Rows(rows) => producer.send_some_rows(&rows.slice(first, rows.num_rows() - first)).await,
+        }
     }
 }

@@ -5,15 +5,16 @@
 
 use std::ffi::{CStr, c_int};
 use std::iter::{from_fn, once};
-use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
 use arrow_array::ffi::{FFI_ArrowArray, FFI_ArrowSchema, from_ffi_and_data_type};
 use arrow_array::ffi_stream::FFI_ArrowArrayStream;
-use arrow_array::{Array, ArrayRef, NullArray, StructArray, make_array};
+use arrow_array::{StructArray, make_array};
+use arrow_data::ArrayData;
 use arrow_schema::{ArrowError, DataType, Field, FieldRef, Fields};
 use pyo3::prelude::*;
 use pyo3::types::PyCapsule;
+use s3mq_queue::rows::MAX_DEPTH;
 
 use crate::errors::InvalidError;
 use crate::options::Argument;
@@ -24,6 +25,29 @@ pub(crate) const STREAM: &CStr = c"arrow_array_stream";
 
 pub(crate) fn invalid(error: ArrowError) -> PyErr {
     InvalidError::new_err(format!("the Arrow data can't be used: {error}"))
+}
+
+/// The columns of what has `__arrow_c_schema__`; `None` for any other object.
+pub(crate) fn import_schema(value: &Bound<'_, PyAny>) -> PyResult<Option<Fields>> {
+    let Some(export) = value.getattr_opt("__arrow_c_schema__")? else { return Ok(None) };
+    let capsule = export.call0()?.cast_into::<PyCapsule>()?;
+    // SAFETY: the name of the capsule promises this struct, and the capsule outlives its use.
+    match data_type(unsafe { capsule.pointer_checked(Some(SCHEMA))?.cast().as_ref() })? {
+        DataType::Struct(fields) => Ok(Some(fields)),
+        _ => Ok(None),
+    }
+}
+
+/// Arrow would follow any nesting, to the end of the stack.
+fn data_type(schema: &FFI_ArrowSchema) -> PyResult<DataType> {
+    fn fits(schema: &FFI_ArrowSchema, levels: usize) -> bool {
+        levels > 0 && schema.children().chain(schema.dictionary()).all(|child| fits(child, levels - 1))
+    }
+    // A map takes two levels. Then there are the table, and a dictionary with its values.
+    if !fits(schema, 2 * MAX_DEPTH + 3) {
+        return Err(InvalidError::new_err(format!("a column is nested more than {MAX_DEPTH} levels deep")));
+    }
+    DataType::try_from(schema).map_err(invalid)
 }
 
 /// An iterator over the parts of a table. A row that is null masks whatever its columns have.
@@ -67,7 +91,7 @@ impl Frames {
         name: &str,
     ) -> PyResult<Self> {
         let nullable = |field: &FieldRef| Field::clone(field).with_nullable(true);
-        let (fields, is_table) = match DataType::try_from(schema).map_err(invalid)? {
+        let (fields, is_table) = match data_type(schema)? {
             DataType::Struct(fields) => (fields.iter().map(nullable).collect(), true),
             kind => (vec![Field::new(name, kind, true)].into(), false),
         };
@@ -78,30 +102,62 @@ impl Frames {
         &self.fields
     }
 
-    fn read(&self, array: FFI_ArrowArray) -> Result<StructArray, ArrowError> {
-        let readable: Fields = self.fields.iter().map(readable).collect();
-        let kind = if self.is_table { DataType::Struct(readable) } else { readable[0].data_type().clone() };
+    pub(crate) fn is_table(&self) -> bool {
+        self.is_table
+    }
+
+    fn read(&self, mut array: FFI_ArrowArray) -> Result<StructArray, ArrowError> {
+        let kind = match self.is_table {
+            true => DataType::Struct(self.fields.clone()),
+            false => self.fields[0].data_type().clone(),
+        };
+        hide_buffers_of_nulls(&mut array, &kind);
         // SAFETY: the exporter promises that its arrays have the layout of its schema.
-        let array = make_array(unsafe { from_ffi_and_data_type(array, kind) }?);
-        let (columns, nulls) = match self.is_table {
-            true => (array.as_struct().columns(), array.nulls().cloned()),
-            false => (std::slice::from_ref(&array), None),
-        };
-        let restored = |(field, column): (&FieldRef, &ArrayRef)| match field.data_type() {
-            DataType::Null => Arc::new(NullArray::new(column.len())),
-            _ => column.clone(),
-        };
-        let columns = self.fields.iter().zip(columns).map(restored).collect();
-        StructArray::try_new_with_length(self.fields.clone(), columns, nulls, array.len())
+        let data = unsafe { from_ffi_and_data_type(array, kind) }?;
+        let array = make_array(slice(&data, 0, data.len()));
+        match self.is_table {
+            true => Ok(array.as_struct().clone()),
+            false => StructArray::try_new(self.fields.clone(), vec![array], None),
+        }
     }
 }
 
-/// polars gives a column of the type Null a validity buffer, which Arrow refuses. An empty struct may have one or none.
-fn readable(field: &FieldRef) -> FieldRef {
-    match field.data_type() {
-        DataType::Null => Arc::new(Field::new_struct(field.name(), Fields::empty(), true)),
-        _ => field.clone(),
+/// polars gives an array of the type Null a validity buffer, which Arrow refuses.
+fn hide_buffers_of_nulls(array: &mut FFI_ArrowArray, kind: &DataType) {
+    use DataType::*;
+    let children = match kind {
+        Null => return array.n_buffers = 0,
+        Struct(fields) => &fields[..],
+        List(item) | LargeList(item) | FixedSizeList(item, _) | Map(item, _) => std::slice::from_ref(item),
+        _ => return,
+    };
+    for (index, child) in children.iter().enumerate().take(array.num_children()) {
+        // SAFETY: the array owns so many children, and we own the array.
+        hide_buffers_of_nulls(unsafe { &mut **array.children.add(index) }, child.data_type());
     }
+}
+
+/// A slice in which the offsets of structs and fixed-size lists have moved to their children. Arrow would apply them twice
+/// to a struct within, and panic.
+fn slice(data: &ArrayData, start: usize, len: usize) -> ArrayData {
+    let offset = data.offset() + start;
+    let items_a_row = match data.data_type() {
+        DataType::Struct(_) => Some(1),
+        DataType::FixedSizeList(_, size) => Some(*size as usize),
+        _ => None,
+    };
+    let children = data.child_data().iter().map(|child| match items_a_row {
+        Some(items) => slice(child, offset * items, len * items),
+        None => slice(child, 0, child.len()),
+    });
+    let sliced = ArrayData::builder(data.data_type().clone())
+        .len(len)
+        .offset(if items_a_row.is_some() { 0 } else { offset })
+        .nulls(data.nulls().map(|nulls| nulls.slice(start, len)))
+        .buffers(data.buffers().to_vec())
+        .child_data(children.collect());
+    // SAFETY: it has the same buffers, and spans no more of them.
+    unsafe { sliced.build_unchecked() }
 }
 
 impl Iterator for Frames {

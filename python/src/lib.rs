@@ -17,6 +17,7 @@ mod producer;
 mod queue;
 mod runtime;
 mod store;
+mod values;
 
 #[pyo3::pymodule]
 mod _native {

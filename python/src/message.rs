@@ -6,13 +6,15 @@ use std::time::SystemTime;
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyCapsule, PyInt, PyString, PyType};
+use s3mq_queue::rows::Value;
 use s3mq_queue::{MessageBatch, Receipt};
 
-use crate::arrow::Columns;
+use crate::arrow::{Columns, Content};
 use crate::consumer::Closed;
-use crate::errors::{ClosedError, exception};
+use crate::errors::{ClosedError, InvalidError, exception};
 use crate::options::Argument;
 use crate::runtime::Local;
+use crate::values::to_python;
 
 /// Becomes an `s3mq.Position`.
 pub(crate) struct Position(pub s3mq_queue::Position);
@@ -65,6 +67,10 @@ fn indexes(rows: &Bound<'_, PyAny>) -> PyResult<Vec<usize>> {
     rows.map(index).collect()
 }
 
+fn no_rows() -> PyErr {
+    InvalidError::new_err("the table has bytes, not rows; use `data`")
+}
+
 /// A message. One of a subscription that is garbage collected before `ack` counts as refused.
 #[pyclass(frozen, module = "s3mq")]
 pub(crate) struct Message {
@@ -80,10 +86,16 @@ impl Message {
 
 #[pymethods]
 impl Message {
-    /// Its content.
+    /// Its content; for a row, its JSON.
     #[getter]
     fn data(&self) -> &[u8] {
         self.message.read().data()
+    }
+
+    /// A new dict with its columns. Raises InvalidError if the table has bytes.
+    #[getter]
+    fn row<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        to_python(py, &self.message.read().row().ok_or_else(no_rows)?)
     }
 
     /// Its key, or None.
@@ -156,8 +168,8 @@ impl Message {
 
 /// One or more messages of a data file, which are acknowledged together.
 ///
-/// It has Arrow's PyCapsule interface, with the columns `key` and `data`: `pyarrow.record_batch(batch)` and
-/// `polars.DataFrame(batch)` take it without a copy.
+/// It has Arrow's PyCapsule interface, with the columns of a table of rows, or else `key` and `data`:
+/// `pyarrow.record_batch(batch)` and `polars.DataFrame(batch)` take it without a copy.
 #[pyclass(frozen, module = "s3mq")]
 pub(crate) struct Batch {
     columns: Columns,
@@ -176,7 +188,7 @@ pub(crate) struct Batch {
 }
 
 impl Batch {
-    /// Copies the messages, so that a batch that Python keeps takes no room from later ones.
+    /// Lets go of `batch`, so that one that Python keeps takes no room from later ones.
     pub(crate) fn new(batch: MessageBatch, closed: Closed) -> Self {
         Self {
             columns: Columns::of(&batch),
@@ -192,10 +204,17 @@ impl Batch {
 
 #[pymethods]
 impl Batch {
-    /// A new list with the content of each message.
+    /// A new list with the content of each message; for a row, its JSON.
     #[getter]
-    fn data(&self) -> Vec<&[u8]> {
-        self.columns.data.iter().flatten().collect()
+    fn data(&self) -> Vec<Cow<'_, [u8]>> {
+        (0..self.__len__()).map(|index| self.columns.content.data(index)).collect()
+    }
+
+    /// A new list with a dict for each row. Raises InvalidError if the table has bytes.
+    #[getter]
+    fn rows<'py>(&self, py: Python<'py>) -> PyResult<Vec<Bound<'py, PyAny>>> {
+        let Content::Rows(rows) = &self.columns.content else { return Err(no_rows()) };
+        (0..rows.num_rows()).map(|row| to_python(py, &Value::from_row(rows, row))).collect()
     }
 
     /// A new list with the key of each message.
@@ -239,7 +258,7 @@ impl Batch {
     }
 
     fn __len__(&self) -> usize {
-        self.columns.data.iter().len()
+        self.columns.content.len()
     }
 
     #[pyo3(signature = (requested_schema = None))]

@@ -4,12 +4,15 @@ use std::time::Duration;
 
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
-use pyo3::types::{PyBool, PyDateTime, PyDelta, PyDict, PyInt, PyString, PyTuple};
-use s3mq_queue::{ConsumerBuilder, Position, ProducerBuilder, QueueBuilder, StartAt, SubscriptionBuilder};
+use pyo3::types::{PyBool, PyBytes, PyDateTime, PyDelta, PyDict, PyInt, PyString, PyTuple};
+use s3mq_queue::{
+    ConsumerBuilder, Position, ProducerBuilder, QueueBuilder, Schema, StartAt, SubscriptionBuilder,
+};
 use serde::de::{DeserializeOwned, IntoDeserializer};
 use tokio::time::Instant;
 
 use crate::errors::InvalidError;
+use crate::frames::import_schema;
 
 /// A keyword argument.
 pub(crate) struct Argument<'a, 'py> {
@@ -61,10 +64,25 @@ impl Argument<'_, '_> {
             .map_err(|_| self.invalid("give a finite time of 0 s or more"))
     }
 
+    fn text(&self) -> PyResult<&str> {
+        self.value.extract().map_err(|_| self.wrong_type("a str"))
+    }
+
+    fn schema(&self) -> PyResult<Schema> {
+        let schema = if let Some(fields) = import_schema(self.value)? {
+            Schema::from_arrow(&arrow_schema::Schema::new(fields))
+        } else if let Ok(json) = self.value.cast::<PyBytes>() {
+            Schema::from_json(json.as_bytes())
+        } else {
+            Schema::from_json(self.text().map_err(|_| self.wrong_type("an Arrow schema or Delta's JSON"))?)
+        };
+        schema.map_err(|error| InvalidError::new_err(error.to_string()))
+    }
+
     /// A variant of an enum, by its name in results.
     fn choice<T: DeserializeOwned>(&self) -> PyResult<T> {
-        let name: &str = self.value.extract().map_err(|_| self.wrong_type("a str"))?;
-        T::deserialize(name.into_deserializer()).map_err(|error: serde::de::value::Error| self.invalid(error))
+        T::deserialize(self.text()?.into_deserializer())
+            .map_err(|error: serde::de::value::Error| self.invalid(error))
     }
 
     fn start(&self) -> PyResult<StartAt> {
@@ -160,6 +178,9 @@ pub(crate) fn of_producer(
         "continue_after_outage" => builder.continue_after_outage(argument.switch()?),
         "retention" => builder.retention(argument.duration()?),
         "keep_unacknowledged" => builder.keep_unacknowledged(argument.switch()?),
+        "compact" => builder.compact(argument.switch()?),
+        "schema" => builder.schema(argument.schema()?),
+        "key" => builder.key(argument.text()?),
         "keys" => builder.keys(argument.switch()?),
         "max_batch_bytes" => builder.max_batch_bytes(argument.integer()?),
         "compression" => builder.compression(argument.choice()?),
@@ -180,6 +201,7 @@ pub(crate) fn of_consumer(
         "commit_interval" => builder.commit_interval(argument.duration()?),
         "poll_interval" => builder.poll_interval(argument.duration()?),
         "max_inflight_bytes" => builder.max_inflight_bytes(argument.integer()?),
+        "key" => builder.key(argument.text()?),
         "ignore_removes" => builder.ignore_removes(argument.switch()?),
         _ => return Err(argument.unknown()),
     })
@@ -201,6 +223,7 @@ pub(crate) fn of_subscription(
         "commit_interval" => builder.commit_interval(argument.duration()?),
         "poll_interval" => builder.poll_interval(argument.duration()?),
         "max_inflight_bytes" => builder.max_inflight_bytes(argument.integer()?),
+        "key" => builder.key(argument.text()?),
         "ignore_removes" => builder.ignore_removes(argument.switch()?),
         _ => return Err(argument.unknown()),
     })

@@ -6,15 +6,17 @@ use std::sync::Arc;
 use futures::FutureExt;
 use parking_lot::Mutex;
 use pyo3::prelude::*;
-use pyo3::types::{PyByteArray, PyBytes, PyMemoryView, PyString};
+use pyo3::types::{PyByteArray, PyBytes, PyMapping, PyMemoryView, PyString};
+use s3mq_queue::rows::Value;
 use s3mq_queue::{Confirmation, QueueProducer};
 
-use crate::arrow::Rows;
+use crate::arrow::{RecordBatches, Rows};
 use crate::call::Call;
 use crate::errors::{InvalidError, exception};
 use crate::metrics;
 use crate::options::Argument;
 use crate::runtime::Local;
+use crate::values::from_python;
 
 #[pyclass(frozen, module = "s3mq._native")]
 pub(crate) struct Producer(Local<Arc<QueueProducer>>);
@@ -25,17 +27,21 @@ impl Producer {
     }
 }
 
-/// The content of a `str` as UTF-8, or of bytes.
-fn bytes<'a>(name: &str, value: &'a Bound<'_, PyAny>) -> PyResult<Cow<'a, [u8]>> {
-    if let Ok(bytes) = value.cast::<PyBytes>() {
-        Ok(bytes.as_bytes().into())
+/// The content of a `str` as UTF-8, or of bytes; `None` for any other object.
+fn content<'a>(value: &'a Bound<'_, PyAny>) -> PyResult<Option<Cow<'a, [u8]>>> {
+    Ok(if let Ok(bytes) = value.cast::<PyBytes>() {
+        Some(bytes.as_bytes().into())
     } else if let Ok(text) = value.cast::<PyString>() {
-        Ok(text.to_str()?.as_bytes().into())
+        Some(text.to_str()?.as_bytes().into())
     } else if value.is_instance_of::<PyByteArray>() || value.is_instance_of::<PyMemoryView>() {
-        Ok(PyByteArray::from(value)?.to_vec().into())
+        Some(PyByteArray::from(value)?.to_vec().into())
     } else {
-        Err(Argument { name, value }.wrong_type("bytes or a str"))
-    }
+        None
+    })
+}
+
+fn bytes<'a>(name: &str, value: &'a Bound<'_, PyAny>) -> PyResult<Cow<'a, [u8]>> {
+    content(value)?.ok_or_else(|| Argument { name, value }.wrong_type("bytes or a str"))
 }
 
 fn text<'a>(key: &'a Bound<'_, PyAny>) -> PyResult<Cow<'a, str>> {
@@ -48,26 +54,72 @@ fn text<'a>(key: &'a Bound<'_, PyAny>) -> PyResult<Cow<'a, str>> {
         .into())
 }
 
+/// What `send` is given.
+enum Message<'a> {
+    /// For a table of rows, a row's JSON.
+    Bytes {
+        key: Option<Cow<'a, str>>,
+        data: Cow<'a, [u8]>,
+    },
+    Row(Value<'static>),
+}
+
+impl<'a> Message<'a> {
+    fn new(data: &'a Bound<'_, PyAny>, key: Option<&'a Bound<'_, PyAny>>, has_rows: bool) -> PyResult<Self> {
+        if !has_rows {
+            Ok(Self::Bytes { data: bytes("data", data)?, key: key.map(text).transpose()? })
+        } else if key.is_some() {
+            Err(InvalidError::new_err("a row has its key in a column; send it without one"))
+        } else if let Some(json) = content(data)? {
+            Ok(Self::Bytes { data: json, key: None })
+        } else if data.is_instance_of::<PyMapping>() {
+            from_python(data).map(Self::Row)
+        } else {
+            Err(Argument { name: "a row", value: data }.wrong_type("a dict or JSON"))
+        }
+    }
+
+    fn into_owned(self) -> Message<'static> {
+        match self {
+            Self::Bytes { key, data } => {
+                Message::Bytes { key: key.map(|key| key.into_owned().into()), data: data.into_owned().into() }
+            }
+            Self::Row(row) => Message::Row(row),
+        }
+    }
+
+    async fn send(&self, producer: &QueueProducer) -> PyResult<Commit> {
+        Commit::of(match self {
+            Self::Bytes { key, data } => producer.send_all([(key.as_deref(), &**data)]).await,
+            Self::Row(row) => producer.send_row(row).await,
+        })
+    }
+}
+
 #[pymethods]
 impl Producer {
     /// Returns `None`, and sends nothing, if it would have to wait.
     fn try_send(&self, data: &Bound<'_, PyAny>, key: Option<&Bound<'_, PyAny>>) -> PyResult<Option<Commit>> {
-        let (data, key) = (bytes("data", data)?, key.map(text).transpose()?);
-        let sent = self.0.get()?.send_all([(key.as_deref(), &*data)]).now_or_never();
-        sent.map(Commit::of).transpose()
+        let producer = self.0.get()?;
+        Message::new(data, key, producer.schema().is_some())?.send(producer).now_or_never().transpose()
     }
 
     fn send(&self, data: &Bound<'_, PyAny>, key: Option<&Bound<'_, PyAny>>) -> PyResult<Call> {
-        let (data, key) =
-            (bytes("data", data)?.into_owned(), key.map(text).transpose()?.map(Cow::into_owned));
-        let sending = Arc::new((self.0.get()?.clone(), key, data));
+        let producer = self.0.get()?.clone();
+        let message = Message::new(data, key, producer.schema().is_some())?.into_owned();
+        let sending = Arc::new((producer, message));
         Ok(Call::repeatable(move || {
             let sending = sending.clone();
             async move {
-                let (producer, key, data) = &*sending;
-                Commit::of(producer.send_all([(key.as_deref(), &data[..])]).await)
+                let (producer, message) = &*sending;
+                message.send(producer).await
             }
         }))
+    }
+
+    /// The parts of a batch, checked for `send_rows`.
+    fn split(&self, batch: &Bound<'_, PyAny>) -> PyResult<RecordBatches> {
+        RecordBatches::new(batch, self.0.get()?.schema().cloned())
     }
 
     /// Returns the commit of these rows and the `earlier` ones.
@@ -79,8 +131,8 @@ impl Producer {
             async move {
                 let (producer, rows, progress) = &*sending;
                 loop {
-                    let rest = rows.starting_at(progress.lock().0);
-                    let (count, last) = producer.send_some(rest).await.map_err(exception)?;
+                    let first = progress.lock().0;
+                    let (count, last) = rows.send_some(first, producer).await.map_err(exception)?;
                     let (sent, earlier) = &mut *progress.lock();
                     let all = earlier.take().into_iter().fold(last, |last, earlier| earlier.and(last));
                     *sent += count;

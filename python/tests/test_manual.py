@@ -21,6 +21,7 @@ SNIPPETS = {
         ("[{'key': 'ann', 'data': b'paid'}, {'key': 'bob', 'data': b'shipped'}]", True),
         ("1", False),
     ],
+    "docs/rows.md": [("eve 5", True)],
 }
 
 

@@ -1,0 +1,172 @@
+//! Python's objects as the values of rows, and back. Whether a value fits its column is for `s3mq-rows` to say.
+
+use pyo3::prelude::*;
+use pyo3::sync::PyOnceLock;
+use pyo3::types::{
+    PyBool, PyByteArray, PyBytes, PyDate, PyDateTime, PyDelta, PyDict, PyFloat, PyInt, PyList, PyMapping,
+    PyMemoryView, PyString, PyTuple, PyType, PyTzInfo,
+};
+use pyo3::{IntoPyObjectExt, intern};
+use s3mq_queue::rows::{MAX_DEPTH, Value};
+
+use crate::errors::InvalidError;
+
+const MICROS_PER_DAY: i128 = 86_400_000_000;
+/// `date(1970, 1, 1).toordinal()`
+const EPOCH_ORDINAL: i32 = 719_163;
+/// The days since 1970 of the years 1 to 9999, which Python's dates have.
+const DAYS: std::ops::RangeInclusive<i128> = -719_162..=2_932_896;
+
+fn decimal(py: Python<'_>) -> PyResult<&Bound<'_, PyType>> {
+    static CLASS: PyOnceLock<Py<PyType>> = PyOnceLock::new();
+    CLASS.import(py, "decimal", "Decimal")
+}
+
+/// The start of 1970, in UTC or without a zone.
+fn epoch(py: Python<'_>, has_zone: bool) -> PyResult<&Bound<'_, PyDateTime>> {
+    static EPOCHS: [PyOnceLock<Py<PyDateTime>>; 2] = [PyOnceLock::new(), PyOnceLock::new()];
+    let new = || {
+        let zone = has_zone.then(|| PyTzInfo::utc(py)).transpose()?;
+        PyDateTime::new(py, 1970, 1, 1, 0, 0, 0, 0, zone.as_deref()).map(Bound::unbind)
+    };
+    Ok(EPOCHS[usize::from(has_zone)].get_or_try_init(py, new)?.bind(py))
+}
+
+/// A copy of a row, so that no Python code runs while the producer is locked.
+pub(crate) fn from_python(row: &Bound<'_, PyAny>) -> PyResult<Value<'static>> {
+    // A map as a list of pairs takes two levels. Then there are the row itself, and the values at the end.
+    value(row, 2 * MAX_DEPTH + 2)
+}
+
+fn value(object: &Bound<'_, PyAny>, levels: usize) -> PyResult<Value<'static>> {
+    let Some(levels) = levels.checked_sub(1) else {
+        let problem = format!("the row is nested more than {MAX_DEPTH} levels deep, or contains itself");
+        return Err(InvalidError::new_err(problem));
+    };
+    let entry =
+        |(key, item): (Bound<'_, PyAny>, Bound<'_, PyAny>)| Ok((value(&key, levels)?, value(&item, levels)?));
+    let items =
+        || object.try_iter()?.map(|item| value(&item?, levels)).collect::<PyResult<_>>().map(Value::List);
+    Ok(if let Ok(text) = object.cast::<PyString>() {
+        let unpaired = |_| Value::Unsupported("a str with half of a surrogate pair".into());
+        text.to_str().map_or_else(unpaired, |text| Value::Text(text.to_owned().into()))
+    } else if object.is_none() {
+        Value::Null
+    } else if let Ok(boolean) = object.cast::<PyBool>() {
+        Value::Boolean(boolean.is_true())
+    } else if object.is_instance_of::<PyInt>() {
+        let integer = object.extract::<i64>().map(i128::from).or_else(|_| object.extract());
+        integer.map_or_else(|_| Value::Unsupported("an int of more than 128 bits".into()), Value::Integer)
+    } else if let Ok(float) = object.cast::<PyFloat>() {
+        Value::Double(float.value())
+    } else if let Ok(dict) = object.cast_exact::<PyDict>() {
+        // Converting a value may let another thread change the dict, and PyO3's iterator would panic.
+        Value::Map(dict.copy()?.iter().map(entry).collect::<PyResult<_>>()?)
+    } else if object.is_instance_of::<PyList>() || object.is_instance_of::<PyTuple>() {
+        items()?
+    } else if let Ok(bytes) = object.cast::<PyBytes>() {
+        Value::Bytes(bytes.as_bytes().to_vec().into())
+    } else if object.is_instance_of::<PyDateTime>() {
+        time(object)?
+    } else if object.is_instance_of::<PyDate>() {
+        Value::Date {
+            days: object.call_method0(intern!(object.py(), "toordinal"))?.extract::<i32>()? - EPOCH_ORDINAL,
+        }
+    } else if object.is_instance(decimal(object.py())?)? {
+        Value::Number(object.str()?.to_str()?.to_owned().into())
+    } else if object.is_instance_of::<PyByteArray>() || object.is_instance_of::<PyMemoryView>() {
+        Value::Bytes(PyByteArray::from(object)?.to_vec().into())
+    } else if let Ok(mapping) = object.cast::<PyMapping>() {
+        Value::Map(mapping.items()?.iter().map(|pair| entry(pair.extract()?)).collect::<PyResult<_>>()?)
+    } else {
+        let class = object.get_type();
+        let is_numpy = class.module()? == "numpy";
+        match class.name()?.to_str()? {
+            "NAType" => Value::Null,
+            "ndarray" if is_numpy && object.len().is_ok() => items()?,
+            // Its `item()` may be a bare number, like that of a `timedelta64`.
+            "datetime64" if is_numpy => match object.str()?.to_str()? {
+                "NaT" => Value::Null,
+                text => Value::Text(text.to_owned().into()),
+            },
+            name if is_numpy
+                && ["bool", "int", "uint", "float"].iter().any(|start| name.starts_with(start)) =>
+            {
+                value(&object.call_method0("item")?, levels)?
+            }
+            name => Value::Unsupported(format!("a value of the class {name}").into()),
+        }
+    })
+}
+
+fn time(time: &Bound<'_, PyAny>) -> PyResult<Value<'static>> {
+    let py = time.py();
+    // Those of pandas may be `NaT`, and have nanoseconds.
+    let is_plain = time.is_exact_instance_of::<PyDateTime>();
+    if !is_plain && time.ne(time)? {
+        return Ok(Value::Null);
+    }
+    let finer = if is_plain { None } else { time.getattr_opt(intern!(py, "nanosecond"))? };
+    let has_zone = !time.call_method0(intern!(py, "utcoffset"))?.is_none();
+    let since = time.sub(epoch(py, has_zone)?)?;
+    let part = |name| since.getattr(name)?.extract::<i64>().map(i128::from);
+    let micros = part(intern!(py, "days"))? * MICROS_PER_DAY
+        + part(intern!(py, "seconds"))? * 1_000_000
+        + part(intern!(py, "microseconds"))?;
+    let nanos = micros * 1000 + finer.map_or(Ok(0), |nanos| nanos.extract::<i128>())?;
+    Ok(if has_zone { Value::Timestamp { nanos } } else { Value::TimestampNtz { nanos } })
+}
+
+/// An object that [`from_python`] takes for the same value.
+pub(crate) fn to_python<'py>(py: Python<'py>, value: &Value<'_>) -> PyResult<Bound<'py, PyAny>> {
+    match value {
+        Value::Null => Ok(py.None().into_bound(py)),
+        Value::Boolean(boolean) => boolean.into_bound_py_any(py),
+        Value::Integer(integer) => i64::try_from(*integer)?.into_bound_py_any(py),
+        Value::Float(float) => float.into_bound_py_any(py),
+        Value::Double(double) => double.into_bound_py_any(py),
+        Value::Number(digits) => decimal(py)?.call1((digits,)),
+        Value::Text(text) => text.into_bound_py_any(py),
+        Value::Bytes(bytes) => Ok(PyBytes::new(py, bytes).into_any()),
+        Value::Date { days } if DAYS.contains(&(*days).into()) => {
+            py.get_type::<PyDate>().call_method1(intern!(py, "fromordinal"), (days + EPOCH_ORDINAL,))
+        }
+        Value::Timestamp { nanos } | Value::TimestampNtz { nanos }
+            if DAYS.contains(&nanos.div_euclid(MICROS_PER_DAY * 1000)) =>
+        {
+            let micros = nanos.div_euclid(1000);
+            let (days, of_day) =
+                (micros.div_euclid(MICROS_PER_DAY), micros.rem_euclid(MICROS_PER_DAY) as i64);
+            let since = PyDelta::new(
+                py,
+                days as i32,
+                (of_day / 1_000_000) as i32,
+                (of_day % 1_000_000) as i32,
+                false,
+            )?;
+            epoch(py, matches!(value, Value::Timestamp { .. }))?.add(since)
+        }
+        Value::List(items) => {
+            items.iter().map(|item| to_python(py, item)).collect::<PyResult<Vec<_>>>()?.into_bound_py_any(py)
+        }
+        Value::Struct(fields) => {
+            let dict = PyDict::new(py);
+            fields.iter().try_for_each(|(name, value)| dict.set_item(name, to_python(py, value)?))?;
+            Ok(dict.into_any())
+        }
+        Value::Map(entries) => {
+            let pair = |(key, value): &(_, _)| Ok((to_python(py, key)?, to_python(py, value)?));
+            let pairs = PyList::new(py, entries.iter().map(pair).collect::<PyResult<Vec<_>>>()?)?.into_any();
+            // A dict can't have lists or dicts as keys, nor one key twice, as another writer may have.
+            let dict = PyDict::from_sequence(&pairs).ok().filter(|dict| dict.len() == entries.len());
+            Ok(dict.map_or(pairs, Bound::into_any))
+        }
+        // Times that Python's classes can't hold, in ISO 8601.
+        _ => {
+            let mut json = Vec::new();
+            value.write_json(&mut json);
+
+            String::from_utf8_lossy(&json).trim_matches('"').into_bound_py_any(py)
+        }
+    }
+}
