@@ -249,7 +249,8 @@ def test_failures_of_the_store_have_kinds(store: Store) -> None:
 
 
 def test_every_option_is_taken_and_described(store: Store) -> None:
-    values = {"compression": "lz4", "encoding": "prefix", "type": "shared", "start": "earliest"}
+    values: dict[str, object] = {"compression": "lz4", "encoding": "prefix", "type": "shared", "start": "earliest"}
+    values |= {"schema": '{"type": "struct", "fields": [{"name": "id", "type": "long"}]}', "key": "id", "keys": False}
     openers: dict[type, Callable[..., Any]] = {
         s3mq.QueueOptions: lambda **options: store.queue(**options).consumer(),
         s3mq.ProducerOptions: store.queue().producer,
