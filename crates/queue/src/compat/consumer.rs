@@ -9,6 +9,7 @@ use super::{Lake, QueueError};
 use crate::consume::consumer::{self, Start};
 use crate::consume::discovery::Poll;
 use crate::consume::received::Received;
+use crate::table::reading::Reading;
 
 /// How a consumer works.
 #[derive(Clone, Debug)]
@@ -41,7 +42,9 @@ impl From<(ConsumerOptions, &Lake)> for consumer::ConsumerOptions {
     fn from((options, lake): (ConsumerOptions, &Lake)) -> Self {
         with_fields! {
             options => start, poll, max_inflight_messages, max_inflight_bytes, ignore_removes, anchor;
-            with_keys: lake.with_keys, ..Self::default()
+            with_keys: lake.with_keys,
+            reading: if lake.with_rows { Reading::ANY } else { Reading::default() },
+            ..Self::default()
         }
     }
 }

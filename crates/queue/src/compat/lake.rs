@@ -11,12 +11,13 @@ use crate::storage::{Prefix, Store};
 pub struct Lake {
     pub(super) inner: lake::Lake,
     pub(super) with_keys: bool,
+    pub(super) with_rows: bool,
 }
 
 impl Lake {
     /// The table at `prefix` in the store's bucket. Sends no request. Fails if bucket and prefix don't make a valid URL.
     pub fn new(store: &Store, prefix: Prefix) -> Result<Self, QueueError> {
-        Ok(Self { inner: lake::Lake::new(store, prefix)?, with_keys: false })
+        Ok(Self { inner: lake::Lake::new(store, prefix)?, with_keys: false, with_rows: false })
     }
 
     /// The same place, bound to the first table that is opened with the returned value or its clones. Opening another table
@@ -41,6 +42,13 @@ impl Lake {
     #[must_use]
     pub fn with_keys(&self) -> Self {
         Self { with_keys: true, ..self.clone() }
+    }
+
+    /// The same table, for consumers and subscriptions that also accept one whose messages are
+    /// [rows](crate::BatchPart::record_batch).
+    #[must_use]
+    pub fn with_rows(&self) -> Self {
+        Self { with_rows: true, ..self.clone() }
     }
 
     /// How the consumers that were opened with this value or its clones have found their versions so far.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use s3mq_clock::Anchor;
+use s3mq_rows::Schema;
 use tokio::sync::{mpsc, watch};
 
 use super::{CheckpointAnswer, Lake, QueueError};
@@ -77,6 +78,12 @@ impl From<ProducerOptions> for producer::ProducerOptions {
     }
 }
 
+impl ProducerOptions {
+    fn with_schema(self, schema: &Schema, key: Option<&str>) -> producer::ProducerOptions {
+        producer::ProducerOptions { schema: Some(schema.clone()), key: key.map(str::to_owned), ..self.into() }
+    }
+}
+
 /// Where a producer's checkpoints are made.
 #[derive(Clone, Default)]
 pub enum CheckpointBy {
@@ -124,6 +131,18 @@ impl Producer {
     /// the table.
     pub async fn open(lake: &Lake, options: ProducerOptions) -> Result<Self, QueueError> {
         Ok(Self(producer::Producer::open(&lake.inner, options.into()).await?))
+    }
+
+    /// Like [`open`](Self::open) for a table of rows, whose batches are made [with the same schema](Batch::with_schema). `key`
+    /// is the column with their keys; `options.columns` doesn't apply. An existing table must have these columns and this
+    /// key, and may have more columns that are nullable.
+    pub async fn open_with_schema(
+        lake: &Lake,
+        options: ProducerOptions,
+        schema: &Schema,
+        key: Option<&str>,
+    ) -> Result<Self, QueueError> {
+        Ok(Self(producer::Producer::open(&lake.inner, options.with_schema(schema, key)).await?))
     }
 
     /// The producer's id and its epoch.
@@ -185,6 +204,20 @@ impl TransactionalProducer {
     /// When the store fails, or we may not write to the table.
     pub async fn open(lake: &Lake, options: ProducerOptions) -> Result<Self, QueueError> {
         Ok(Self(transactional_producer::TransactionalProducer::open(&lake.inner, options.into()).await?))
+    }
+
+    /// Like [`open`](Self::open) for a table of rows; see [`Producer::open_with_schema`].
+    ///
+    /// # Errors
+    /// Also when the table has other columns or another key.
+    pub async fn open_with_schema(
+        lake: &Lake,
+        options: ProducerOptions,
+        schema: &Schema,
+        key: Option<&str>,
+    ) -> Result<Self, QueueError> {
+        let options = options.with_schema(schema, key);
+        Ok(Self(transactional_producer::TransactionalProducer::open(&lake.inner, options).await?))
     }
 
     /// The current versions of these transaction identifiers; `None` for one that was never set. Reads the log, unless they

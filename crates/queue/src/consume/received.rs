@@ -4,7 +4,7 @@ use std::fmt;
 use std::ops::Range;
 use std::time::SystemTime;
 
-use arrow_array::Array;
+use arrow_array::{Array, RecordBatch};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::dead_letter::DeadLetter;
@@ -61,7 +61,7 @@ impl ReceivedBatch {
         self.len() == 0
     }
 
-    /// The messages.
+    /// The messages, unless they are [rows](BatchPart::record_batch).
     pub fn messages(&self) -> impl Iterator<Item = &[u8]> {
         self.part(0..self.len()).messages()
     }
@@ -145,7 +145,12 @@ pub struct BatchPart<'a> {
 }
 
 impl<'a> BatchPart<'a> {
-    /// The bytes of each message, in order.
+    /// The messages without a copy, if they are rows ([`crate::Lake::with_rows`]).
+    pub fn record_batch(&self) -> Option<RecordBatch> {
+        self.rows().map(|(rows, range)| rows.0.slice(range.start, range.len()))
+    }
+
+    /// The bytes of each message, in order; nothing for [rows](Self::record_batch).
     pub fn messages(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
         self.chunks().filter_map(|(chunk, rows)| Some((chunk.bytes()?, rows))).flat_map(|(data, rows)| {
             let (offsets, bytes) = (&data.value_offsets()[rows.start..=rows.end], data.value_data());

@@ -2,7 +2,7 @@
 
 use std::fmt::{Display, Write};
 
-use s3mq_rows::{RowBuilder, Schema};
+use s3mq_rows::{RowBuilder, RowError, Schema};
 
 /// Messages that are appended together; they become one data file.
 #[derive(Clone, Debug)]
@@ -17,7 +17,7 @@ pub struct Batch {
     /// Hand-over times in Unix microseconds, each after the index of the first message that it applies to.
     pub(crate) handed_over: Vec<(u64, i64)>,
     pub(crate) sealed_us: Option<i64>,
-    /// Set if the messages are rows. Then there are no others.
+    /// Set if the messages are rows. Producers refuse such a batch if it also has bytes.
     pub(crate) rows: Option<Box<RowBuilder>>,
 }
 
@@ -63,6 +63,17 @@ impl Batch {
         Self { rows: schema.map(|schema| Box::new(RowBuilder::new(schema))), ..Self::default() }
     }
 
+    /// An empty batch for a producer that was opened [with this schema](crate::Producer::open_with_schema). Rows are added
+    /// with [`try_push`](Self::try_push).
+    pub fn with_schema(schema: &Schema) -> Self {
+        Self::new(Some(schema))
+    }
+
+    /// The schema of its rows; `None` if its messages are bytes.
+    pub fn schema(&self) -> Option<&Schema> {
+        self.rows.as_ref().map(|rows| rows.schema())
+    }
+
     /// An empty batch for messages like these, and about as many.
     pub(crate) fn successor(&self, max_bytes: usize) -> Self {
         match &self.rows {
@@ -71,9 +82,18 @@ impl Batch {
         }
     }
 
-    /// Adds a message.
+    /// Adds a message of bytes.
     pub fn push(&mut self, message: &[u8]) {
         self.push_with(|values| values.extend_from_slice(message));
+    }
+
+    /// Adds a message: bytes as they are, or a row from its JSON. A row that doesn't fit the schema leaves no trace.
+    pub fn try_push(&mut self, message: &[u8]) -> Result<(), RowError> {
+        match &mut self.rows {
+            Some(rows) => rows.push_json(message)?,
+            None => self.push(message),
+        }
+        Ok(())
     }
 
     /// Adds a message that `write` appends to the buffer of all messages. `write` must only append.
@@ -127,7 +147,7 @@ impl Batch {
         self.sealed_us = Some(us);
     }
 
-    /// A message. Panics unless `index` is below [`Batch::len`].
+    /// A message of bytes. Panics unless `index` is below [`Batch::len`].
     pub fn message(&self, index: usize) -> &[u8] {
         &self.values[self.offsets[index] as usize..self.offsets[index + 1] as usize]
     }
@@ -146,7 +166,7 @@ impl Batch {
 
     /// The number of messages.
     pub fn len(&self) -> usize {
-        self.rows.as_ref().map_or(self.offsets.len() - 1, |rows| rows.len())
+        self.offsets.len() - 1 + self.rows.as_ref().map_or(0, |rows| rows.len())
     }
 
     /// Whether the batch has no messages.

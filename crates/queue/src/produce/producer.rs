@@ -35,7 +35,7 @@ use crate::table::access::Access;
 use crate::table::checkpoint::RecentEntries;
 use crate::table::commit::{Committed, Committer, is_cleaned};
 use crate::table::identity::{has_table, mark_remains};
-use crate::table::open::{Opened, open_for_writing};
+use crate::table::open::{Opened, open_for_rows, open_for_writing};
 use s3mq_clock::{Anchor, boottime_ns};
 
 /// The fields that were released are described at [`crate::ProducerOptions`].
@@ -46,6 +46,8 @@ pub(crate) struct ProducerOptions {
     pub columns: Vec<OptionalColumn>,
     /// The table's, if its messages are rows.
     pub schema: Option<Schema>,
+    /// The column with the keys of these rows.
+    pub key: Option<String>,
     pub max_inflight_batches: usize,
     pub anchor: Anchor,
     pub checkpoint_interval: u64,
@@ -57,6 +59,16 @@ pub(crate) struct ProducerOptions {
     pub may_be_fenced: bool,
 }
 
+impl ProducerOptions {
+    /// Opens the table for appending, and creates it if it doesn't exist.
+    pub(super) fn open_table<'a>(&'a self, lake: &'a Lake) -> BoxFuture<'a, Result<Opened, CoreError>> {
+        match &self.schema {
+            Some(schema) => open_for_rows(lake, schema, self.key.as_deref(), self.append_to_existing),
+            None => open_for_writing(lake, &self.columns, self.append_to_existing),
+        }
+    }
+}
+
 impl Default for ProducerOptions {
     fn default() -> Self {
         Self {
@@ -64,6 +76,7 @@ impl Default for ProducerOptions {
             data_format: DataFormat::default(),
             columns: Vec::new(),
             schema: None,
+            key: None,
             max_inflight_batches: 4,
             anchor: Anchor::now(),
             checkpoint_interval: 1000,
@@ -130,6 +143,7 @@ impl Progress {
 pub(crate) struct Producer {
     by: ProducerEpoch,
     columns: Vec<OptionalColumn>,
+    schema: Option<Schema>,
     anchor: Anchor,
     next_seq: u64,
     cold_open: Duration,
@@ -145,7 +159,7 @@ impl Producer {
     /// Opens the table for appending, and creates it if it doesn't exist.
     pub(crate) async fn open(lake: &Lake, options: ProducerOptions) -> Result<Self, CoreError> {
         let lake = &lake.bound();
-        let opened = open_for_writing(lake, &options.columns, options.append_to_existing).await?;
+        let opened = options.open_table(lake).await?;
         Ok(Self { cold_open: opened.took, ..Self::start(lake, options, Tip::from(&opened), drop) })
     }
 
@@ -159,7 +173,8 @@ impl Producer {
     ) -> Self {
         let by = ProducerEpoch { producer: options.producer_id, epoch: random::id() };
         let (batches, incoming) = mpsc::channel(1);
-        let (anchor, columns) = (options.anchor.clone(), options.columns.clone());
+        let (anchor, columns, schema) =
+            (options.anchor.clone(), options.columns.clone(), options.schema.clone());
         let group = options.group_commit.map(|interval| {
             let opened = After::new(lake.table_id().unwrap_or_default(), tip.version);
             let group = GroupCommit::new(lake.clone(), anchor.clone(), by, interval, opened);
@@ -189,6 +204,7 @@ impl Producer {
         Self {
             by,
             columns,
+            schema,
             anchor,
             next_seq: 0,
             cold_open: Duration::ZERO,
@@ -230,7 +246,7 @@ impl Producer {
         if batch.is_empty() {
             return Ok(());
         }
-        check_batch(&batch, &self.columns)?;
+        check_batch(&batch, &self.columns, self.schema.as_ref())?;
         batch.sealed_us.get_or_insert_with(|| self.anchor.now_us());
         if let Ok(room) = self.batches.reserve().await {
             let rows = batch.len() as u64;
@@ -482,11 +498,23 @@ impl Pipeline {
     }
 }
 
-/// Checks that a batch fits in one data file, and that the table has the optional columns of its messages.
-pub(crate) fn check_batch(batch: &Batch, columns: &[OptionalColumn]) -> Result<(), CoreError> {
+/// Checks that a batch fits in one data file, and that the table has the columns of its messages.
+pub(crate) fn check_batch(
+    batch: &Batch,
+    columns: &[OptionalColumn],
+    schema: Option<&Schema>,
+) -> Result<(), CoreError> {
     if batch.bytes() > Batch::MAX_BYTES {
         let (bytes, limit) = (batch.bytes(), Batch::MAX_BYTES);
         return Err(CoreError::Batch(format!("of {bytes} bytes is more than fits one data file ({limit})")));
+    }
+    if !batch.is_empty() && batch.schema() != schema {
+        return Err(CoreError::Batch("has another schema than this producer was opened with".to_owned()));
+    }
+    if schema.is_some() && (batch.offsets.len() > 1 || batch.keys.is_some() || !batch.due_us.is_empty()) {
+        return Err(CoreError::Batch(
+            "of rows also has bytes, keys or due times; use only try_push".to_owned(),
+        ));
     }
     // No reader of the table would see a column that only the file has.
     let written =

@@ -14,9 +14,9 @@ use crate::error::CoreError;
 use crate::log::entry::{EndOfStream, Entry, ProducerEpoch, Txn, commit_of_end};
 use crate::log::lake::Lake;
 use crate::random;
+use crate::table::access::Access;
 use crate::table::checkpoint::RecentEntries;
 use crate::table::commit::Committer;
-use crate::table::open::open_for_writing;
 use crate::table::transaction::{TxnProposal, conflict, last_transactions};
 
 /// A transaction identifier (Delta's `txn` action), and how a commit changes it.
@@ -67,9 +67,9 @@ impl TransactionalProducer {
     }
 
     async fn open_table(&self) -> Result<Table, CoreError> {
-        let opened =
-            open_for_writing(&self.lake, &self.options.columns, self.options.append_to_existing).await?;
-        let committer = Committer::after(self.lake.clone(), opened.version, opened.asked);
+        let opened = self.options.open_table(&self.lake).await?;
+        let committer = Committer::after(self.lake.clone(), opened.version, opened.asked)
+            .with_access(Access::to_write(self.options.schema.as_ref()));
         Ok(Table {
             by: ProducerEpoch { producer: self.options.producer_id, epoch: random::id() },
             appended: 0,
@@ -106,7 +106,7 @@ impl TransactionalProducer {
         transactions: &'a [Transaction<'a>],
     ) -> BoxFuture<'a, Result<u64, CoreError>> {
         Box::pin(async move {
-            check_batch(&batch, &self.options.columns)?;
+            check_batch(&batch, &self.options.columns, self.options.schema.as_ref())?;
             if batch.is_empty() && transactions.is_empty() {
                 return Err(CoreError::Batch(
                     "is empty, and there is no transaction identifier to set".to_owned(),

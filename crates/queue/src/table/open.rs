@@ -5,12 +5,15 @@ use std::time::Duration;
 
 use delta_kernel::{DeltaResult, Snapshot, SnapshotRef};
 use futures::future::BoxFuture;
+use s3mq_rows::Schema;
 use tokio::time::Instant;
 
 use super::access::{Access, check_columns, is_created_by_s3mq};
 use super::checkpoint::last_checkpoint;
 use super::create::{NewTable, create_if_absent};
 use super::ownership::{check_writable, refuse_while_deleting};
+use super::reading::has_rows;
+use super::writing::check_key;
 use crate::blocking::spawn_blocking;
 use crate::data::columns::OptionalColumn;
 use crate::error::CoreError;
@@ -46,6 +49,29 @@ pub(crate) fn open_for_writing<'a>(
         Access::Write.check(lake, Some(&opened.protocol), Some(&opened.metadata))?;
         check_writable(lake, &opened.protocol, &opened.metadata, append_to_existing).await?;
         check_columns(lake, &opened.metadata, columns)?;
+        Ok(opened)
+    })
+}
+
+/// The same for appending rows of this schema, with their keys in the column `key`.
+pub(crate) fn open_for_rows<'a>(
+    lake: &'a Lake,
+    schema: &'a Schema,
+    key: Option<&'a str>,
+    append_to_existing: bool,
+) -> BoxFuture<'a, Result<Opened, CoreError>> {
+    Box::pin(async move {
+        let access = Access::to_write(Some(schema));
+        let new = NewTable::rows(schema, key).map_err(|error| access.refused(lake, error.to_string()))?;
+        create_if_absent(lake, new, append_to_existing).await?;
+        let opened = open(lake).await?;
+        if !has_rows(&opened.metadata) {
+            return Err(access
+                .refused(lake, "its messages are the bytes in `data`; rows need another table".to_owned()));
+        }
+        access.check(lake, Some(&opened.protocol), Some(&opened.metadata))?;
+        check_key(&opened.metadata, key).map_err(|reason| access.refused(lake, reason))?;
+        check_writable(lake, &opened.protocol, &opened.metadata, append_to_existing).await?;
         Ok(opened)
     })
 }

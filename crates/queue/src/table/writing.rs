@@ -3,12 +3,24 @@
 use arrow_schema::{DataType, Field, Fields};
 use s3mq_rows::Schema;
 
+use super::reading::KEY_COLUMN;
 use crate::log::entry::Metadata;
 
 /// The schema of the rows that are written to a table. Fails if the table has a type or a rule that s3mq can't write.
 pub(crate) fn schema_for_writing(metadata: &Metadata) -> Result<Schema, String> {
     let schema = metadata.schema_string.as_deref().ok_or("it has no schema yet")?;
     Schema::from_json(schema).map_err(|error| error.to_string())
+}
+
+/// Checks that a table has its keys in the column `key`, if one is given.
+pub(crate) fn check_key(metadata: &Metadata, key: Option<&str>) -> Result<(), String> {
+    match (metadata.configuration.get(KEY_COLUMN), key) {
+        (Some(own), Some(key)) if own != key => Err(format!("its key column is `{own}`, not `{key}`")),
+        (None, Some(key)) => {
+            Err(format!("it was created without a key column; give `{key}` to its subscriptions"))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Checks that a table has the columns of `given` with their types, and that those which it has beside them may be null.

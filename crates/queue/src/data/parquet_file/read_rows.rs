@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use arrow_array::RecordBatch;
+use arrow_array::cast::AsArray;
 use arrow_schema::{DataType, FieldRef, Schema, TimeUnit};
 use arrow_select::concat::concat_batches;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use parquet::basic::Type;
 
 use super::{Chunk, Data};
-use crate::data::columns::{PartitionValues, RowLayout};
+use crate::data::columns::{DUE_US, PartitionValues, RowLayout};
 use crate::data::rows::{Rows, leaves};
 
 /// The most that a null takes in an array, in bytes.
@@ -42,7 +43,8 @@ impl RowReader {
             _ => concat_batches(self.layout.schema.arrow(), &pieces).map_err(|error| error.to_string())?,
         };
         let key = self.layout.key.map(|column| s3mq_rows::keys(rows.column(column)));
-        Ok(Chunk::new(Data::Rows(Rows(rows)), key))
+        let due_us = rows.column_by_name(DUE_US).and_then(|column| column.as_primitive_opt().cloned());
+        Ok(Chunk { due_us, ..Chunk::new(Data::Rows(Rows(rows)), key) })
     }
 }
 

@@ -11,8 +11,8 @@ use crate::table::access::Access;
 use crate::table::create::{NewTable, create_if_absent};
 use crate::table::open::{Opened, open};
 use crate::table::ownership::check_writable;
-use crate::table::reading::{KEY_COLUMN, has_rows};
-use crate::table::writing::{check_columns, schema_for_writing};
+use crate::table::reading::has_rows;
+use crate::table::writing::{check_columns, check_key, schema_for_writing};
 
 impl ProducerBuilder {
     /// Also returns the table's schema if its messages are rows.
@@ -54,15 +54,9 @@ impl ProducerBuilder {
             check_columns(&schema, given)
                 .map_err(|problem| format!("{problem}, and s3mq never changes a schema"))?;
         }
-        match (metadata.configuration.get(KEY_COLUMN), &self.key) {
-            _ if self.keys == Some(true) => {
-                Err("its messages are rows, which have their key in a column".to_owned())
-            }
-            (Some(own), Some(key)) if own != key => Err(format!("its key column is `{own}`, not `{key}`")),
-            (None, Some(key)) => {
-                Err(format!("it was created without a key column; give `{key}` to its subscriptions"))
-            }
-            _ => Ok(Some(schema)),
+        if self.keys == Some(true) {
+            return Err("its messages are rows, which have their key in a column".to_owned());
         }
+        check_key(metadata, self.key.as_deref()).map(|()| Some(schema))
     }
 }
