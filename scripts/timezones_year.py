@@ -11,7 +11,6 @@ Needs a store in the environment (scripts/start-seaweedfs.sh), and the Python pa
 
 import argparse
 import csv
-import json
 import os
 import subprocess
 import sys
@@ -81,8 +80,8 @@ def main():
 
     def rows(table):
         # The threads of the pyarrow engine call into Python, and abort it if it is exiting by then.
-        read = DeltaTable(f"s3://{bucket}/{path}/{table}", storage_options=options).to_pyarrow_table(columns=["data"], engine="datafusion")
-        return [json.loads(row) for row in read["data"].to_pylist()]
+        read = DeltaTable(f"s3://{bucket}/{path}/{table}", storage_options=options).to_pyarrow_table(engine="datafusion")
+        return read.to_pylist()
 
     expected, refused = [], []
     for order, (source, zone) in enumerate(ZONES.items()):
@@ -95,7 +94,7 @@ def main():
                 expected.append((timestamp, order, number, event["message"]))
         # Several versions, of which one is small.
         for begins, ends in [(0, 10), (10, len(events) // 2), (len(events) // 2, len(events))]:
-            data = pa.table({"data": [json.dumps(event).encode() for event in events[begins:ends]]})
+            data = pa.Table.from_pylist(events[begins:ends])
             write_deltalake(f"s3://{bucket}/{path}/{source}", data, mode="append", storage_options=options)
     expected = [(timestamp, message) for timestamp, _, _, message in sorted(expected)]
 
@@ -114,7 +113,7 @@ def main():
 
     # A Delta table has no row order, so both sides are sorted. The order of the file is compared as it is.
     unified = sorted((row["timestamp"], row["message"]) for row in rows("utc"))
-    rejected = sorted((row["source"], json.loads(row["event"])["message"]) for row in rows("rejected"))
+    rejected = sorted((row["source"], row["message"]) for row in rows("rejected"))
     problems = [
         name
         for name, is_right in [

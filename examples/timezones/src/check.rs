@@ -4,18 +4,12 @@ use std::fs::File;
 use std::io::{self, BufReader, Write};
 
 use s3mq_queue::{Consumer, ConsumerOptions, Received};
-use serde::Deserialize;
 
 use super::{AnyError, Args};
-use crate::event::{LocalEvent, Source};
+use crate::columns::{OF_SOURCE, strings};
+use crate::event::Source;
 use crate::stages::Summary;
 use crate::tables::{PRODUCER_TXNS, REJECTED, Tables, TransactionalTable};
-
-/// An event that could not be converted.
-#[derive(Debug, Deserialize)]
-struct Rejected {
-    event: String,
-}
 
 /// How often each event came out, and how many rows are events that nobody sent.
 struct Seen {
@@ -44,7 +38,7 @@ impl Seen {
 pub(crate) async fn run(tables: &Tables, args: &Args, stages: &[Summary]) -> Result<bool, AnyError> {
     let mut seen = Seen { sources: Vec::new(), unknown: 0 };
     for source in Source::ALL {
-        let table = TransactionalTable::open(&tables.of_source(source)?, PRODUCER_TXNS).await?;
+        let table = TransactionalTable::open(&tables.of_source(source)?, OF_SOURCE, PRODUCER_TXNS).await?;
         let [events, _] = table.txns.unwrap_or_default();
         seen.sources.push(OfSource { source, times: vec![0; events as usize], rejected: 0 });
     }
@@ -52,10 +46,8 @@ pub(crate) async fn run(tables: &Tables, args: &Args, stages: &[Summary]) -> Res
     rejected.ask();
     while let Some(received) = rejected.next_or_nothing().await? {
         let Received::Batch(batch) = received else { continue };
-        for message in batch.messages() {
-            let Rejected { event } = serde_json::from_slice(message)?;
-            let event: LocalEvent<'_> = serde_json::from_str(&event)?;
-            match seen.count(&event.message) {
+        for message in &strings(&batch, "message")? {
+            match seen.count(message.unwrap_or_default()) {
                 Some(of) => of.rejected += 1,
                 None => seen.unknown += 1,
             }

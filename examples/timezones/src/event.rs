@@ -1,10 +1,8 @@
 //! Events, and how their local times become UTC.
 
-use std::borrow::Cow;
-
 use chrono::{DateTime, Offset, TimeZone};
 use chrono_tz::Tz;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 /// A source of events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,20 +31,18 @@ impl Source {
 }
 
 /// An event as a source sends it.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct LocalEvent<'a> {
+#[derive(Debug, Serialize)]
+pub(crate) struct LocalEvent {
     /// Local time with its offset (RFC 3339).
-    #[serde(borrow)]
-    pub(crate) date: Cow<'a, str>,
-    #[serde(borrow)]
-    pub(crate) message: Cow<'a, str>,
+    pub(crate) date: String,
+    pub(crate) message: String,
 }
 
 /// How far a source's clock may be ahead.
 const MAX_CLOCK_ERROR_MS: i64 = 60_000;
 
 /// An event in UTC.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Event {
     /// In Unix milliseconds.
     pub(crate) timestamp: i64,
@@ -70,11 +66,10 @@ impl Event {
 ///
 /// The offset has to be the one that the time zone has at that moment. So it tells the two hours apart that have the same
 /// local time in autumn. Times that are skipped in spring are rejected, and so are offsets of other zones.
-pub(crate) fn to_utc(message: &[u8], zone: Tz) -> Result<Event, String> {
-    let event: LocalEvent<'_> =
-        serde_json::from_slice(message).map_err(|error| format!("it is no event: {error}"))?;
-    let date = DateTime::parse_from_rfc3339(&event.date)
-        .map_err(|error| format!("`{}` is no date with an offset: {error}", event.date))?;
+pub(crate) fn to_utc(date: Option<&str>, message: Option<&str>, zone: Tz) -> Result<Event, String> {
+    let (date, message) = date.zip(message).ok_or("its date or its message is null")?;
+    let date = DateTime::parse_from_rfc3339(date)
+        .map_err(|error| format!("`{date}` is no date with an offset: {error}"))?;
     let local = date.naive_local();
     if zone.offset_from_utc_datetime(&date.naive_utc()).fix() != *date.offset() {
         let problem = match zone.offset_from_local_datetime(&local).latest() {
@@ -85,7 +80,7 @@ pub(crate) fn to_utc(message: &[u8], zone: Tz) -> Result<Event, String> {
         };
         return Err(problem);
     }
-    Ok(Event { timestamp: date.timestamp_millis(), message: event.message.into_owned() })
+    Ok(Event { timestamp: date.timestamp_millis(), message: message.to_owned() })
 }
 
 #[cfg(test)]
@@ -93,8 +88,7 @@ mod tests {
     use super::*;
 
     fn utc(date: &str, source: Source) -> Result<i64, String> {
-        let event = LocalEvent { date: date.into(), message: "one".into() };
-        to_utc(&serde_json::to_vec(&event).unwrap(), source.time_zone()).map(|event| event.timestamp)
+        to_utc(Some(date), Some("one"), source.time_zone()).map(|event| event.timestamp)
     }
 
     fn ms(utc: &str) -> i64 {
@@ -133,7 +127,8 @@ mod tests {
         let event = Event { timestamp: 100_000, message: "one".into() };
         assert_eq!(event.clone().not_after(Some(50_000)), Ok(event.clone()));
         assert!(event.not_after(Some(30_000)).unwrap_err().contains("70 s after"));
-        assert!(to_utc(b"{}", Source::Paris.time_zone()).unwrap_err().contains("no event"));
-        assert!(to_utc(b"\xff", Source::Paris.time_zone()).unwrap_err().contains("no event"));
+        for (date, message) in [(None, Some("one")), (Some("2026-01-01T12:00:00+01:00"), None)] {
+            assert!(to_utc(date, message, Source::Paris.time_zone()).unwrap_err().contains("null"));
+        }
     }
 }

@@ -2,6 +2,7 @@
 //! gets there exactly once, even if processes are killed. See `docs/pipeline.md`.
 
 mod check;
+mod columns;
 mod event;
 mod merge;
 mod pipeline;

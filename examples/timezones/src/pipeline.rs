@@ -8,6 +8,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
 use super::{AnyError, Args};
+use crate::columns::{OF_REJECTED, OF_UTC, strings};
 use crate::event::{Event, Source, to_utc};
 use crate::merge::{Checkpoint, InputCheckpoint, Merge, Offset};
 use crate::stages::{Stage, now_us};
@@ -88,8 +89,9 @@ const LAST_ANSWER: u32 = 2;
 
 impl Pipeline {
     async fn open(tables: &Tables, args: &Args) -> Result<Self, AnyError> {
-        let mut output = TransactionalTable::open(&tables.table(UTC)?, CHECKPOINT).await?;
-        let mut rejected = TransactionalTable::open(&tables.table(REJECTED)?, CHECKED_UNTIL).await?;
+        let mut output = TransactionalTable::open(&tables.table(UTC)?, OF_UTC, CHECKPOINT).await?;
+        let mut rejected =
+            TransactionalTable::open(&tables.table(REJECTED)?, OF_REJECTED, CHECKED_UNTIL).await?;
         let sources = [tables.of_source(Source::ALL[0])?, tables.of_source(Source::ALL[1])?];
         let saved = [output.read_from(&sources).await?, rejected.read_from(&sources).await?];
         let checkpoint = output.txns.map(checkpoint_of);
@@ -104,10 +106,10 @@ impl Pipeline {
         Ok(Self {
             inputs: [input(0).await?, input(1).await?],
             merge: Merge::new(checkpoint.unwrap_or_default(), args.allowed_lateness),
+            to_reject: rejected.batch(),
             output,
             rejected,
             checked_until: [offset_of([version, message]), offset_of(others)],
-            to_reject: Batch::default(),
             reading: Stage::new("source to pipeline", args)?,
             merging: Stage::new("in the pipeline", args)?,
         })
@@ -171,15 +173,14 @@ impl Pipeline {
         let (source, now_us) = (Source::ALL[input], now_us());
         // From the log, so that a message gets the same verdict when it is read again.
         let sent_ms = batch.stamps.as_ref().map(|stamps| stamps.commit_sent_us / 1_000);
-        for message in batch.messages() {
+        for (date, message) in strings(batch, "date")?.iter().zip(&strings(batch, "message")?) {
             let offset = self.merge.next_offset(input, batch.version);
-            let event = to_utc(message, source.time_zone()).and_then(|event| event.not_after(sent_ms));
+            let event = to_utc(date, message, source.time_zone()).and_then(|event| event.not_after(sent_ms));
             match &event {
                 Ok(event) => self.reading.record(event.timestamp * 1_000, now_us),
                 Err(reason) if offset >= self.checked_until[input] => {
-                    let message = String::from_utf8_lossy(message);
-                    let rejected = json!({ "source": source.name(), "event": message, "reason": reason });
-                    self.to_reject.push(rejected.to_string().as_bytes());
+                    let rejected = json!({ "source": source.name(), "date": date, "message": message, "reason": reason });
+                    self.to_reject.try_push(rejected.to_string().as_bytes())?;
                 }
                 Err(_) => {}
             }
@@ -203,15 +204,16 @@ impl Pipeline {
             }
             let [first, second] = self.checked_until.map(txns_of);
             let txns = [first[0], first[1], second[0], second[1]];
-            self.rejected.append(std::mem::take(&mut self.to_reject), txns).await?;
+            let batch = std::mem::replace(&mut self.to_reject, self.rejected.batch());
+            self.rejected.append(batch, txns).await?;
         }
-        let (count, now_us, mut batch) = (events.len(), now_us(), Batch::default());
+        let (count, now_us, mut batch) = (events.len(), now_us(), self.output.batch());
         if count == 0 {
             return Ok(false);
         }
         for waiting in events {
             self.merging.record(waiting.received_us, now_us);
-            batch.push(&serde_json::to_vec(&Event::from(waiting))?);
+            batch.try_push(&serde_json::to_vec(&Event::from(waiting))?)?;
         }
         self.output.append(batch, txns_of_checkpoint(checkpoint)).await?;
         Ok(count >= MAX_EVENTS)

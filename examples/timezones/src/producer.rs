@@ -5,11 +5,11 @@ use std::time::Duration;
 use chrono::{DateTime, SecondsFormat};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use s3mq_queue::Batch;
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
 use super::{AnyError, Args};
+use crate::columns::OF_SOURCE;
 use crate::event::{LocalEvent, Source};
 use crate::stages::now_us;
 use crate::tables::{PRODUCER_TXNS, Tables, TransactionalTable, Variables};
@@ -25,7 +25,7 @@ const MAX_EVENTS: usize = 200_000;
 /// continues without a gap.
 pub(crate) async fn run(args: &Args, source: Source, stop: CancellationToken) -> Result<(), AnyError> {
     let table = Tables::connect(args, &Variables::new()).await?.of_source(source)?;
-    let mut output = TransactionalTable::open(&table, PRODUCER_TXNS).await?;
+    let mut output = TransactionalTable::open(&table, OF_SOURCE, PRODUCER_TXNS).await?;
     let [mut events, next_due_ns] = output.txns.unwrap_or_default();
     // Don't catch up on the time between two runs.
     let mut next_due_ns = next_due_ns.max(args.started_ms * 1_000_000);
@@ -39,10 +39,10 @@ pub(crate) async fn run(args: &Args, source: Source, stop: CancellationToken) ->
         };
         let now_ns = now_us() * 1_000;
         while next_due_ns <= now_ns {
-            let mut batch = Batch::default();
+            let mut batch = output.batch();
             while next_due_ns <= now_ns && batch.len() < MAX_EVENTS {
                 let event = draw(source, args.seed, events, next_due_ns / 1_000_000);
-                batch.push(&serde_json::to_vec(&event)?);
+                batch.try_push(&serde_json::to_vec(&event)?)?;
                 (events, next_due_ns) = (events + 1, next_due_ns + period_ns);
             }
             output.append(batch, [events, next_due_ns]).await?;
@@ -54,7 +54,7 @@ pub(crate) async fn run(args: &Args, source: Source, stop: CancellationToken) ->
 }
 
 /// The event with this number, which is due at this time. The same on every call.
-fn draw(source: Source, seed: u64, number: i64, due_ms: i64) -> LocalEvent<'static> {
+fn draw(source: Source, seed: u64, number: i64, due_ms: i64) -> LocalEvent {
     let mut random = StdRng::seed_from_u64(seed.rotate_left(40) ^ (source as u64) << 39 ^ number as u64);
     let happened = DateTime::from_timestamp_millis(due_ms - random.random_range(0..=MAX_DELAY_MS));
     let local = happened.unwrap_or_default().with_timezone(&source.time_zone());
@@ -63,5 +63,5 @@ fn draw(source: Source, seed: u64, number: i64, due_ms: i64) -> LocalEvent<'stat
         // An offset that neither zone has.
         date.replace_range(date.len() - 6.., "+05:45");
     }
-    LocalEvent { date: date.into(), message: format!("{} {number}", source.name()).into() }
+    LocalEvent { date, message: format!("{} {number}", source.name()) }
 }

@@ -9,6 +9,7 @@ use s3mq_queue::{Consumer, ConsumerOptions, Lake, Received, Start};
 use tokio_util::sync::CancellationToken;
 
 use super::{AnyError, Args};
+use crate::columns::{longs, strings};
 use crate::event::Event;
 use crate::stages::{Stage, now_us};
 use crate::tables::{Tables, UTC, Variables, number_of, resume};
@@ -43,10 +44,10 @@ pub(crate) async fn run(args: &Args, stop: CancellationToken) -> Result<(), AnyE
                     std::fs::write(&beside, saved.insert(number).to_string())?;
                 }
                 let now_us = now_us();
-                for message in batch.messages() {
-                    let event: Event = serde_json::from_slice(message)?;
-                    file.serialize((event.timestamp, &event.message, batch.version, 1))?;
-                    whole.record(event.timestamp * 1_000, now_us);
+                let (timestamps, messages) = (longs(&batch, "timestamp")?, strings(&batch, "message")?);
+                for (timestamp, message) in timestamps.values().iter().zip(&messages) {
+                    file.serialize((timestamp, message, batch.version, 1))?;
+                    whole.record(timestamp * 1_000, now_us);
                     if let Some(stamps) = &batch.stamps {
                         writing.record(stamps.producer.sealed_us, now_us);
                     }
@@ -90,7 +91,8 @@ pub(crate) async fn prepare(table: &Lake, path: &Path) -> Result<File, AnyError>
     let mut in_table = None;
     while let Some(received) = consumer.next_or_nothing().await? {
         if let Received::Batch(batch) = received {
-            in_table = batch.messages().next().map(serde_json::from_slice::<Event>).transpose()?;
+            let (timestamps, messages) = (longs(&batch, "timestamp")?, strings(&batch, "message")?);
+            in_table = Some(Event { timestamp: timestamps.value(0), message: messages.value(0).to_owned() });
             break;
         }
     }

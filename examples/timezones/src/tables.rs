@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
+use s3mq_queue::arrow_schema::{self, Field};
 use s3mq_queue::storage::{Backend, Config, Overrides, Prefix, Store};
 use s3mq_queue::{
-    Batch, Consumer, ConsumerOptions, Lake, Poll, ProducerOptions, QueueError, Start, Transaction,
+    Batch, Consumer, ConsumerOptions, Lake, Poll, ProducerOptions, QueueError, Schema, Start, Transaction,
     TransactionalProducer,
 };
 
 use super::{AnyError, Args};
+use crate::columns::Columns;
 use crate::event::Source;
 
 /// Events of both sources, in UTC.
@@ -48,7 +50,7 @@ impl Tables {
     }
 
     pub(crate) fn table(&self, name: &str) -> Result<Lake, QueueError> {
-        Ok(Lake::new(&self.store, self.path.child(name))?.bound())
+        Ok(Lake::new(&self.store, self.path.child(name))?.with_rows().bound())
     }
 
     pub(crate) fn of_source(&self, source: Source) -> Result<Lake, QueueError> {
@@ -100,6 +102,7 @@ const SOURCE_TABLES: [&str; 2] = ["timezones/first-table", "timezones/second-tab
 #[derive(Debug)]
 pub(crate) struct TransactionalTable<const N: usize> {
     producer: TransactionalProducer,
+    schema: Schema,
     names: [&'static str; N],
     /// Their current versions; `None` before the first commit.
     pub(crate) txns: Option<[i64; N]>,
@@ -108,12 +111,24 @@ pub(crate) struct TransactionalTable<const N: usize> {
 }
 
 impl<const N: usize> TransactionalTable<N> {
-    pub(crate) async fn open(table: &Lake, names: [&'static str; N]) -> Result<Self, QueueError> {
-        let mut producer = TransactionalProducer::open(table, ProducerOptions::default()).await?;
+    pub(crate) async fn open(
+        table: &Lake,
+        columns: Columns,
+        names: [&'static str; N],
+    ) -> Result<Self, AnyError> {
+        let fields = Vec::from_iter(columns.iter().map(|(name, kind)| Field::new(*name, kind.clone(), true)));
+        let schema = Schema::from_arrow(&arrow_schema::Schema::new(fields))?;
+        let mut producer =
+            TransactionalProducer::open_with_schema(table, ProducerOptions::default(), &schema, None).await?;
         let last = producer.last_txns(names).await?;
         // Each commit sets all of them.
         let txns = last.iter().all(Option::is_some).then(|| last.map(Option::unwrap_or_default));
-        Ok(Self { producer, names, txns, sources: Vec::new() })
+        Ok(Self { producer, schema, names, txns, sources: Vec::new() })
+    }
+
+    /// An empty batch for its rows.
+    pub(crate) fn batch(&self) -> Batch {
+        Batch::with_schema(&self.schema)
     }
 
     /// Has each commit name these tables. Returns those that the last commit named.
@@ -122,7 +137,7 @@ impl<const N: usize> TransactionalTable<N> {
         self.producer.last_txns(SOURCE_TABLES).await
     }
 
-    /// Commits messages together with new versions. Fails if another process has committed since.
+    /// Commits rows together with new versions. Fails if another process has committed since.
     pub(crate) async fn append(&mut self, batch: Batch, txns: [i64; N]) -> Result<(), QueueError> {
         let transactions = std::array::from_fn::<_, N, _>(|number| Transaction {
             app_id: self.names[number],
@@ -148,6 +163,7 @@ impl<const N: usize> TransactionalTable<N> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::columns::OF_UTC;
     use clap::Parser;
 
     #[tokio::test(flavor = "multi_thread")]
@@ -158,8 +174,9 @@ mod tests {
             Config::of_server(&server.endpoint(), "s3mq", &keys.access_key, &keys.secret_key).unwrap();
         let args = Args::parse_from(["timezones"]);
         let tables = Tables { store: Store::connect(config).await.unwrap(), path: args.lake_path.clone() };
-        let open =
-            async |name| TransactionalTable::open(&tables.table(name).unwrap(), ["position"]).await.unwrap();
+        let open = async |name| {
+            TransactionalTable::open(&tables.table(name).unwrap(), OF_UTC, ["position"]).await.unwrap()
+        };
         let go_on = async |version| {
             let (mut output, sources) = (open(UTC).await, ["a", "b"].map(|name| tables.table(name).unwrap()));
             let [saved, _] = output.read_from(&sources).await?;
