@@ -30,6 +30,8 @@ pub(crate) struct RunContext {
     pub(super) other_region: Option<String>,
     pub(super) topic: KafkaTopic,
     pub(super) key_bytes: f64,
+    /// The mean size of a message as JSON, in bytes, if the messages are rows.
+    pub(super) json_bytes: Option<f64>,
     /// Whether Kafka's client or the data files compress messages.
     pub(super) compresses: bool,
     /// A warning if these messages compress better than real ones.
@@ -66,6 +68,7 @@ impl RunContext {
             other_region: info.region.clone().filter(|_| is_elsewhere),
             topic: KafkaTopic::new(info),
             key_bytes: info.mean_key_bytes(),
+            json_bytes: info.rows.as_ref().map(|_| info.mean_message_bytes()),
             compresses: match &info.kafka {
                 Some(kafka) => codec(kafka).is_some(),
                 None => info.message.data_compression != DataCompression::None,
@@ -74,7 +77,7 @@ impl RunContext {
                 Some(kafka) => codec(kafka).and_then(|codec| {
                     info.message.compression_warning(&format!("Kafka's compression.type={codec}"), records)
                 }),
-                None => info.message.data_file_warning(records),
+                None => info.message.data_file_warning(records, info.rows.is_some()),
             },
             retention_seconds: info.run.retention.retention.map(|kept| kept.as_f64()),
             deployment: Deployment::new(info),

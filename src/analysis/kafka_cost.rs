@@ -119,6 +119,9 @@ impl RunContext {
         // Where compression saves nothing, files and requests have more than the messages, and that isn't the topic's.
         let [values, files] = [producer.data_bytes, producer.file_bytes]
             .map(|bytes| (bytes > 0).then(|| bytes as f64 / producer.committed as f64));
+        // Rows are smaller than the JSON that Kafka would get, even without compression.
+        let (values, files) =
+            (self.json_bytes.or(values), files.filter(|_| self.json_bytes.is_none() || self.compresses));
         let bytes = values.map(|values| values + self.key_bytes).into_iter().chain(files).reduce(f64::min)?;
         let rate = self.deployment.billed_rate(step.rate);
         Some(self.topic.cost(bytes * rate.per_second()))

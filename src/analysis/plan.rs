@@ -13,8 +13,8 @@ use crate::model::config::{CommitInterval, OutputArgs};
 use crate::model::cost::{Load, Prices};
 use crate::model::result::RunInfo;
 use crate::model::units::{Rate, Seconds};
-use crate::model::workload::{Payload, Records};
-use s3mq_queue::Batch;
+use crate::model::workload::{Payload, Records, RowTable};
+use s3mq_queue::{Batch, DataCompression};
 
 /// The plan of a bench.
 #[derive(Debug)]
@@ -206,11 +206,7 @@ impl Planner<'_> {
                 deployment.tables.into(),
                 &info.prices,
             ),
-            kafka: KafkaTopic::new(info).cost(
-                files
-                    .bytes
-                    .min(billed_rate.per_second() * (info.mean_message_bytes() + info.mean_key_bytes())),
-            ),
+            kafka: KafkaTopic::new(info).cost(kafka_bytes(info, billed_rate, files.bytes)),
         })
     }
 
@@ -247,6 +243,14 @@ impl Planner<'_> {
     }
 }
 
+/// The bytes a second that Kafka would get: those of the messages, or of the data files if compression makes them smaller.
+fn kafka_bytes(info: &RunInfo, rate: Rate, of_files: f64) -> f64 {
+    let of_messages = rate.per_second() * (info.mean_message_bytes() + info.mean_key_bytes());
+    // Rows are smaller than their JSON even without compression.
+    let is_json = info.rows.is_some() && info.message.data_compression == DataCompression::None;
+    if is_json { of_messages } else { of_messages.min(of_files) }
+}
+
 /// The size in bytes of a data file with this many messages.
 fn file_bytes(info: &RunInfo, records: Option<&Records>, rate: Rate, messages: u64) -> Result<u64, String> {
     let producers = u64::from(info.run.processes.producers);
@@ -258,7 +262,8 @@ fn file_bytes(info: &RunInfo, records: Option<&Records>, rate: Rate, messages: u
     );
     let keys = info.run.keys.keys(info.run.arrival.seed);
     let start_us = s3mq_clock::wall_us();
-    let mut batch = Batch::with_capacity(messages as usize, 0);
+    let mut batch =
+        info.rows.as_ref().map_or_else(|| Batch::with_capacity(messages as usize, 0), RowTable::batch);
     let mut handed_over = 0;
     for number in 0..messages {
         let due_us = start_us + rate.due_us(number * producers);
@@ -268,9 +273,16 @@ fn file_bytes(info: &RunInfo, records: Option<&Records>, rate: Rate, messages: u
             batch.handed_over_at(due_us);
             batch.sealed_at(due_us);
         }
-        match records {
-            None => batch.push_with(|values| payload.write(due_us, values)),
-            Some(records) => {
+        match (records, &info.rows) {
+            (None, _) => batch.push_with(|values| payload.write(due_us, values)),
+            (Some(records), Some(table)) => {
+                let key = keys.map(|keys| keys.key_at(number));
+                table
+                    .push(&mut batch, records.message_at(number), due_us, key)
+                    .map_err(|error| error.to_string())?;
+                continue;
+            }
+            (Some(records), None) => {
                 batch.push(records.message_at(number));
                 batch.push_due_us(due_us);
             }

@@ -20,6 +20,7 @@ pub(crate) struct Production {
     rust: String,
     /// Whether the commands lack a flag for one of the options.
     needs_library: bool,
+    has_rows: bool,
 }
 
 impl Production {
@@ -35,16 +36,24 @@ impl Production {
             || !info.notifications
             || info.message.data_encoding != DataEncoding::Plain
             || info.run.checkpoint.checkpoint_interval != ProducerOptions::default().checkpoint_interval;
-        Self { shell: commands(info, &subscriptions), python, rust, needs_library }
+        Self {
+            shell: commands(info, &subscriptions),
+            python,
+            rust,
+            needs_library,
+            has_rows: info.rows.is_some(),
+        }
     }
 
     /// How to use the programs.
     pub(crate) fn introduction(&self) -> String {
         let lacks =
             if self.needs_library { " Only Python and Rust have all of this run's options." } else { "" };
+        let rows =
+            if self.has_rows { " For rows, give the producer your schema, and send JSON." } else { "" };
         format!(
             "With the options of this run, each program sends a message to the table {TABLE} in the bucket of your store's \
-             variables, and receives it. With --follow, s3mq receive waits for more.{lacks}"
+             variables, and receives it. With --follow, s3mq receive waits for more.{lacks}{rows}"
         )
     }
 

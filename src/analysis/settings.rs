@@ -3,6 +3,7 @@
 //! Every field of [`RunInfo`] counts, a new one too, unless a question leaves it out by giving it the same value in all runs.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use serde_json::Value;
 
@@ -10,6 +11,7 @@ use crate::model::config::{MAX_UNTIL_DECIDED, defaults};
 use crate::model::kafka::STICKY_MS;
 use crate::model::result::RunInfo;
 use crate::model::store::comparable_header;
+use crate::model::workload::RowTable;
 
 /// What an older result doesn't record. It has placeholders there, which are neither shown nor compared.
 #[derive(Clone, Debug, Default)]
@@ -52,7 +54,13 @@ impl Settings {
             }
         }
         let mut all = BTreeMap::new();
-        add(String::new(), serde_json::to_value(&self.info).unwrap_or_default(), &mut all);
+        let mut info = serde_json::to_value(&self.info).unwrap_or_default();
+        if let Some(RowTable { schema, .. }) = &self.info.rows {
+            // A schema is too long to show.
+            let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(schema.to_json()) as u32;
+            info["rows"] = format!("{} columns (schema {hash:08x})", schema.arrow().fields().len()).into();
+        }
+        add(String::new(), info, &mut all);
         add("store_server".to_owned(), self.server.clone().into(), &mut all);
         all.retain(|name, _| !self.missing.settings.contains(&name.as_str()));
         all

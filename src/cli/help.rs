@@ -27,6 +27,7 @@ const RANGE: &[Summary] =
 const MESSAGES: &[Summary] = &[
     ("message-size", "Size of a message: 300B, 1KiB"),
     ("payload-file", "Send your own messages, one a line"),
+    ("schema", "Send them as rows with these columns"),
 ];
 const WORKLOAD: &[Summary] = &[
     DURATION,

@@ -24,6 +24,7 @@ mod profile;
 mod receive;
 mod report;
 mod role;
+mod schema;
 mod send;
 mod serve;
 mod stats;

@@ -3,6 +3,7 @@
 use clap::Args as ClapArgs;
 
 use super::role::{RoleArgs, Task};
+use super::schema::SchemaArgs;
 use super::storage::StorageArgs;
 use super::stored_payload;
 use super::transport::TransportArgs;
@@ -24,6 +25,9 @@ pub(super) struct Args {
     producer: ProducerArgs,
 
     #[command(flatten)]
+    schema: SchemaArgs,
+
+    #[command(flatten)]
     transport: TransportArgs,
 
     #[command(flatten)]
@@ -34,6 +38,11 @@ pub(super) struct Args {
 }
 
 pub(super) async fn run(mut args: Args) -> Result<Exit, Failure> {
-    let _copy = stored_payload::localize(&mut args.producer.payload_file, &args.storage)?;
+    args.producer.rows = args.schema.read(&args.producer.keys)?;
+    let _copy = stored_payload::localize(
+        &mut args.producer.payload_file,
+        args.producer.rows.as_ref(),
+        &args.storage,
+    )?;
     args.role.run_on(Task::Producer(args.producer), &args.transport, args.lake_path, &args.storage).await
 }

@@ -10,7 +10,7 @@ use super::storage::{BackendArg, StorageArgs};
 use crate::exit::Failure;
 use crate::input::{MAX_MESSAGE_BYTES, Rereadable, too_large};
 use crate::model::config::PayloadFileArgs;
-use crate::model::workload::Records;
+use crate::model::workload::{Records, RowTable};
 use crate::transport::delta::connect_store;
 use s3mq_queue::storage::{Store, one_line};
 
@@ -42,13 +42,15 @@ pub(super) fn copy_of(file: &Path, storage: &StorageArgs) -> Result<Option<Rerea
 /// Has `args` name a local copy instead of an object, for as long as the returned value lives.
 pub(super) fn localize(
     args: &mut PayloadFileArgs,
+    rows: Option<&RowTable>,
     storage: &StorageArgs,
 ) -> Result<Option<Rereadable>, Failure> {
     let Some(file) = &mut args.payload_file else { return Ok(None) };
     let Some(copy) = copy_of(file, storage)? else { return Ok(None) };
     // Later, an error would name the copy.
-    Records::read(copy.path(), args.payload_format, MAX_MESSAGE_BYTES)
+    let records = Records::read(copy.path(), args.payload_format, MAX_MESSAGE_BYTES)
         .map_err(|error| cannot_use(FLAG, file, &error))?;
+    rows.map_or(Ok(()), |table| table.check(&records)).map_err(|error| cannot_use(FLAG, file, &error))?;
     *file = copy.path().to_owned();
     Ok(Some(copy))
 }

@@ -65,10 +65,11 @@ pub async fn run<Error: From<QueueError>>(
         padding: config.padding,
         compression_ratio: None,
         records: config.records,
+        rows: None,
         keys: config.keys,
         interval: config.interval,
     };
-    let sender = TableSender::open(lake, config.queue, config.commit_interval).await?;
+    let sender = TableSender::open(lake, config.queue, None, config.commit_interval).await?;
     report(Event::Ready);
     let start_ns = stop.run_until_cancelled(start).await.transpose()?;
     Ok(produce(&settings, sender, &stop, start_ns, |event| pass_on(event, &mut report)).await?)

@@ -22,7 +22,7 @@ use crate::model::kafka::{KafkaInfo, KafkaLimits};
 use crate::model::lease::LostLease;
 use crate::model::store::{StoreKind, StoreTraits};
 use crate::model::units::{Rate, Seconds};
-use crate::model::workload::{MAX_BATCH_BYTES, PayloadFormat};
+use crate::model::workload::{MAX_BATCH_BYTES, PayloadFormat, RowTable};
 use crate::system::machine::{Machine, MachineLoad};
 
 /// The version of the results that this build writes. Added fields don't change it.
@@ -150,6 +150,10 @@ pub(crate) struct RunInfo {
     pub(crate) compression_ratio: Option<f64>,
     /// The file with the messages; `None` if s3mq generated them.
     pub(crate) payload_file: Option<PayloadFile>,
+    /// The table that had that file's records as rows; `None` if they were bytes. Kafka gets their JSON all the same, and
+    /// `message_bytes` is its size.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) rows: Option<RowTable>,
     /// The share of a data file's bytes that zstd leaves, by that file's first records or the ratio; `None` if it is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) zstd_share: Option<f64>,

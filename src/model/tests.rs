@@ -48,6 +48,7 @@ pub(crate) fn info_of(flags: &str) -> RunInfo {
         message,
         compression_ratio: compressibility.compression_ratio,
         payload_file: None,
+        rows: None,
         zstd_share: None,
         poll,
         hedging: true,

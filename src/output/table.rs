@@ -20,6 +20,9 @@ pub(super) const UNKNOWN: &str = "unknown";
 pub(crate) fn table(info: &RunInfo, steps: &[StepReport]) -> String {
     let store = steps.iter().find_map(|step| step.producer.store_server.as_ref()).unwrap_or(&info.store);
     let messages = match &info.payload_file {
+        Some(PayloadFile { file, mean_bytes, .. }) if info.rows.is_some() => {
+            format!("rows of {} ({mean_bytes:.1} bytes of JSON in the mean)", file.display())
+        }
         Some(PayloadFile { file, mean_bytes, .. }) => {
             format!("messages of {} ({mean_bytes:.1} bytes in the mean)", file.display())
         }

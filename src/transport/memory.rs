@@ -1,5 +1,6 @@
 //! A transport within one process, for tests of roles and sweeps.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -202,7 +203,7 @@ impl Delivery for Numbered {
         self.batch.due_us(0).map(|_| (0..self.batch.len()).map(|index| self.batch.due_us(index)))
     }
 
-    fn numbers(&self) -> impl Iterator<Item = &[i64]> {
-        std::iter::once(&self.numbers[..])
+    fn numbers(&self) -> impl Iterator<Item = Cow<'_, [i64]>> {
+        std::iter::once(Cow::from(&self.numbers))
     }
 }

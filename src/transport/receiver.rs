@@ -1,5 +1,6 @@
 //! The receiving end of a transport.
 
+use std::borrow::Cow;
 use std::io::{self, Write};
 use std::ops::Range;
 use std::time::Duration;
@@ -126,13 +127,14 @@ pub(crate) trait Delivery: Send {
 
     fn head(&self) -> Head<'_>;
 
+    /// Their bytes. Rows have none, and have their due times beside them.
     fn messages(&self) -> impl Iterator<Item = &[u8]>;
 
     /// When each message was due, in Unix microseconds; `None` if the messages themselves say it.
     fn due_us(&self) -> Option<impl Iterator<Item = Option<i64>>>;
 
     /// The messages' numbers in their stream.
-    fn numbers(&self) -> impl Iterator<Item = &[i64]>;
+    fn numbers(&self) -> impl Iterator<Item = Cow<'_, [i64]>>;
 
     /// Writes a raw row for each message of a subscription, with its place and how often it was delivered. Messages
     /// with a due time were received at `measured_us`, unless they came again; the others at `received_us`.

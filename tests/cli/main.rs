@@ -44,6 +44,7 @@ mod processes;
 mod released;
 mod report;
 mod roles;
+mod rows;
 mod secrets;
 mod serve;
 mod stalls;

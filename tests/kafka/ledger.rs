@@ -126,6 +126,7 @@ fn nothing_is_lost_in_any_shape_of_a_bench() {
     let broker = Broker::take();
     let shapes = [
         ("--consumers 2 --payload-file events", 1000),
+        ("--payload-file events --schema schema --keys 5", 500),
         ("--consumers 2 --subscription spare --kafka-partitions 1", 500),
         ("--consumers 2 --subscription billing --subscription search", 1000),
         ("--tables 2 --producers 2 --kafka-config acks=1 --kafka-config compression.codec=zstd", 500),
@@ -133,7 +134,10 @@ fn nothing_is_lost_in_any_shape_of_a_bench() {
     ];
     at_once(shapes, |(flags, received)| {
         let bench = kafka(&format!("bench --rate 500 --seconds-to-stream 1 --warmup-seconds 0 {flags}"));
-        std::fs::write(bench.path("events"), "first\nsecond\n").unwrap();
+        std::fs::write(bench.path("events"), "{\"id\":1}\n{}\n").unwrap();
+        let schema =
+            r#"{"type":"struct","fields":[{"name":"id","type":"long","nullable":true,"metadata":{}}]}"#;
+        std::fs::write(bench.path("schema"), schema).unwrap();
         let consumer = &bench.run().exits(0).result(500)["result"]["consumer"];
         assert_eq!(account(consumer), [received, 0, 0, 0], "{flags}");
         assert_eq!(consumer["latency"]["count"], received, "{flags}");

@@ -101,7 +101,7 @@ fn compression_saves_what_is_said() {
         let (count, mean_bytes) = (records.count(), records.mean_bytes());
         bench.info.payload_file =
             Some(PayloadFile { file: file.path().into(), format, records: count, mean_bytes });
-        (bench.info.zstd_share, bench.payload_path) = (records.zstd_share(), Some(file.path().into()));
+        (bench.info.zstd_share, bench.payload_path) = (records.zstd_share(None), Some(file.path().into()));
         bench
     };
     assert_eq!(check(&with(""), Some(&records), "--data-compression", with), Change::Compression);

@@ -10,6 +10,7 @@ use super::embedded::InjectedBehavior;
 use super::prices::PriceArgs;
 use crate::bench::now;
 use crate::cli::faults::FaultArgs;
+use crate::cli::schema::SchemaArgs;
 use crate::cli::storage::{BackendArg, StorageArgs};
 use crate::cli::store_model::{ModelArgs, described};
 use crate::cli::transport::TransportArgs;
@@ -25,11 +26,11 @@ use crate::model::fleet::FleetArgs;
 use crate::model::result::{Deadlines, PayloadFile, RunInfo, TransportKind};
 use crate::model::store::{StoreKind, StoreTraits};
 use crate::model::units::Seconds;
-use crate::model::workload::{Payload, Records};
+use crate::model::workload::{Payload, Records, RowTable};
 use crate::output::console::warn;
 use crate::system::machine::Machine;
-use s3mq_queue::deltalake_version;
 use s3mq_queue::storage::{self, UploadSettings};
+use s3mq_queue::{SubscriptionType, deltalake_version};
 
 /// What each rate is run with, and on which store.
 #[derive(Clone, Debug, ClapArgs)]
@@ -79,6 +80,9 @@ pub(in crate::cli) struct SetupArgs {
     #[command(flatten)]
     payload_file: PayloadFileArgs,
 
+    #[command(flatten)]
+    schema: SchemaArgs,
+
     /// Where the producers read the payload file.
     #[arg(skip)]
     pub(super) payload_source: Option<Arc<Rereadable>>,
@@ -124,7 +128,8 @@ impl SetupArgs {
         let run = self.run.clone().validated(first).map_err(Failure::usage)?;
         let poll = self.poll.policy(&run.commit).map_err(Failure::usage)?;
         self.message.size().map_err(Failure::usage)?;
-        let (payload_file, zstd_share) = self.read_payload_file()?.unzip();
+        let rows = self.read_schema(first)?;
+        let (payload_file, zstd_share) = self.read_payload_file(rows.as_ref())?.unzip();
         let compression_ratio = self.compressibility.compression_ratio;
         let generated_share =
             compression_ratio.map(|ratio| Payload::compressed_share(self.message.bytes(), ratio));
@@ -154,6 +159,7 @@ impl SetupArgs {
             message: self.message.clone(),
             compression_ratio,
             payload_file,
+            rows,
             zstd_share: zstd_share.flatten().or(generated_share),
             poll: self.poll.clone(),
             poll_interval_ms: poll.interval().as_secs_f64() * 1e3,
@@ -172,11 +178,28 @@ impl SetupArgs {
         Ok(Setup { args: self, info, injected, prices: file })
     }
 
+    fn read_schema(&self, first: TransportKind) -> Result<Option<RowTable>, Failure> {
+        let Some(table) = self.schema.read(&self.run.keys)? else { return Ok(None) };
+        if self.run.preload_versions > 0 {
+            return Err(Failure::usage("--preload-versions writes bytes; leave it or --schema out"));
+        }
+        let subscribed = self.run.subscription.subscribed(Default::default());
+        let is_by_key =
+            subscribed.is_some_and(|one| one.options.subscription_type == SubscriptionType::KeyShared);
+        if first == TransportKind::Delta && is_by_key && table.key.is_none() {
+            return Err(Failure::usage("a key_shared subscription of rows needs keys; give --keys"));
+        }
+        Ok(Some(table))
+    }
+
     /// The description of the file with the user's own messages and their [`Records::zstd_share`], if there is one. Sets
     /// the message size to their mean size.
-    fn read_payload_file(&mut self) -> Result<Option<(PayloadFile, Option<f64>)>, Failure> {
+    fn read_payload_file(
+        &mut self,
+        rows: Option<&RowTable>,
+    ) -> Result<Option<(PayloadFile, Option<f64>)>, Failure> {
         let Some(file) = self.payload_file.payload_file.clone() else {
-            self.message.repetition_warning(None).inspect(|warning| warn(warning));
+            self.message.repetition_warning(None, false).inspect(|warning| warn(warning));
             return Ok(None);
         };
         let copy = stored_payload::copy_of(&file, &self.storage)?;
@@ -184,13 +207,19 @@ impl SetupArgs {
         let source = source.map_err(|error| given_file::cannot_use("--payload-file", &file, &error))?;
         self.payload_source = Some(Arc::new(source));
         let Some(records) = self.records()? else { return Ok(None) };
-        if let Some(warning) = self.message.repetition_warning(Some(&records)) {
+        let fits = rows.map_or(Ok(()), |table| table.check(&records));
+        fits.map_err(|error| given_file::cannot_use("--payload-file", &file, &error))?;
+        let as_rows = rows.is_some() && self.transport.has_delta();
+        if let Some(warning) = self.message.repetition_warning(Some(&records), as_rows) {
             warn(&warning);
         }
         let mean_bytes = records.mean_bytes();
         self.message.message_size = Some(mean_bytes.round() as usize);
         let format = self.payload_file.payload_format;
-        Ok(Some((PayloadFile { file, format, records: records.count(), mean_bytes }, records.zstd_share())))
+        Ok(Some((
+            PayloadFile { file, format, records: records.count(), mean_bytes },
+            records.zstd_share(rows),
+        )))
     }
 
     /// The user's own messages, if there are any.

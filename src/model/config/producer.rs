@@ -8,7 +8,7 @@ use super::{
 };
 use crate::exit::Failure;
 use crate::model::units::{Rate, Seconds, count};
-use crate::model::workload::{PartitionBy, Schedule, Share};
+use crate::model::workload::{PartitionBy, Records, RowTable, Schedule, Share};
 
 /// How long a producer that fell behind goes on by default.
 pub(crate) const GRACE: Seconds = Seconds::whole(60);
@@ -87,6 +87,10 @@ pub(crate) struct ProducerArgs {
 
     #[command(flatten)]
     pub(crate) payload_file: PayloadFileArgs,
+
+    /// Set if that file's records are sent as rows.
+    #[arg(skip)]
+    pub(crate) rows: Option<RowTable>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -109,6 +113,19 @@ impl ProducerArgs {
         self.schedule()?;
         self.message.size().map_err(Failure::usage)?;
         self.group_commit.check(&self.commit).map_err(Failure::usage)
+    }
+
+    /// Reads the payload file, if one was given. Its records fit [`rows`](Self::rows).
+    pub(crate) fn records(&self) -> Result<Option<Records>, Failure> {
+        let records = self.payload_file.read().map_err(Failure::usage)?;
+        if let (Some(records), Some(table), Some(path)) =
+            (&records, &self.rows, &self.payload_file.payload_file)
+        {
+            table
+                .check(records)
+                .map_err(|error| Failure::usage(format!("--payload-file {}: {error}", path.display())))?;
+        }
+        Ok(records)
     }
 
     pub(crate) fn schedule(&self) -> Result<Schedule, Failure> {

@@ -4,6 +4,7 @@ mod arrivals;
 mod keys;
 mod payload;
 mod records;
+mod rows;
 mod stamp;
 
 use super::units::{Rate, Seconds};
@@ -14,6 +15,7 @@ pub use keys::{KeyDistribution, Keys, PartitionBy};
 pub(crate) use payload::MAX_COMPRESSION_RATIO;
 pub use payload::{Padding, Payload, STAMP_BYTES};
 pub use records::{PayloadFormat, Records};
+pub(crate) use rows::RowTable;
 pub(crate) use stamp::UNSTAMPED_PRODUCER;
 pub use stamp::due_us;
 

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::Path;
 
+use super::RowTable;
 pub use crate::input::PayloadFormat;
 use crate::input::{self, Splitter};
 use s3mq_queue::{Batch, DataCompression, DataEncoding, DataFormat};
@@ -56,12 +57,12 @@ impl Records {
     }
 
     /// The share of its bytes that zstd leaves of a data file with the first records; `None` if there are too few to tell.
-    pub(crate) fn zstd_share(&self) -> Option<f64> {
+    pub(crate) fn zstd_share(&self, rows: Option<&RowTable>) -> Option<f64> {
         const SAMPLE_BYTES: u32 = 1 << 20;
         let count = self.starts.iter().position(|&start| start >= SAMPLE_BYTES)?;
         let file_bytes = |compression| {
-            let mut batch = Batch::with_capacity(count, SAMPLE_BYTES as usize);
-            (0..count as u64).for_each(|number| batch.push(self.message_at(number)));
+            let mut batch = rows.map_or_else(Batch::default, RowTable::batch);
+            (0..count as u64).try_for_each(|number| batch.try_push(self.message_at(number))).ok()?;
             batch.file_bytes(DataFormat { encoding: DataEncoding::Plain, compression }).ok()
         };
         Some(file_bytes(DataCompression::Zstd)? as f64 / file_bytes(DataCompression::None)? as f64)

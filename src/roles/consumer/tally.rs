@@ -122,12 +122,10 @@ impl<'a> Tally<'a> {
             self.unreadable += nulls;
         }
         let mut stages = stamps.map(BatchStages::new);
-        if self.received == 0
-            && let Some(first) = batch.messages().next()
-        {
+        if self.received == 0 && !messages.is_empty() {
             // The user's own messages have their due times in a column, and differ in size.
-            let bytes = if batch.due_us().is_some() { 0 } else { first.len() };
-            sink.first_message(bytes, health.server())?;
+            let generated = batch.messages().next().filter(|_| batch.due_us().is_none());
+            sink.first_message(generated.map_or(0, <[u8]>::len), health.server())?;
         }
         let (mut index, count) = (messages.start as u64, messages.end as u64);
         while index < count {
@@ -174,8 +172,8 @@ impl<'a> Tally<'a> {
                 let at_us = stamps.commit_sent_us;
                 self.commits.entry(stream).or_insert((at_us, at_us)).1 = at_us;
             }
-            for (first, length) in batch.numbers().flat_map(runs) {
-                self.ledger.record(&stream, first..first + length);
+            for numbers in batch.numbers() {
+                runs(&numbers).for_each(|(first, length)| self.ledger.record(&stream, first..first + length));
             }
         }
         Ok(())

@@ -5,9 +5,7 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-use crate::model::workload::Keys;
-use crate::model::workload::Payload;
-use crate::model::workload::Records;
+use crate::model::workload::{Keys, Payload, Records, RowTable};
 use crate::transport::{Batch, Cadence};
 use s3mq_clock::Anchor;
 
@@ -18,6 +16,15 @@ pub(super) enum Content {
     Stamped(Payload),
     /// The user's messages, whose due time is in a column of its own.
     Records(Arc<Records>),
+    /// The same as rows of this table, which they were found to fit.
+    Rows(Arc<Records>, RowTable),
+}
+
+impl Content {
+    /// An empty batch for these messages.
+    pub(super) fn batch(&self) -> Batch {
+        if let Self::Rows(_, table) = self { table.batch() } else { Batch::default() }
+    }
 }
 
 /// The batch that is being filled, and the channel for closed ones.
@@ -66,6 +73,7 @@ impl Cutter {
                 self.batch.push_with(|values| payload.write(due_us, values));
             }
             Content::Records(records) => self.push_record(records.message_at(number), due_us)?,
+            Content::Rows(records, table) => return self.push_row(records, table, number, due_us),
         }
         if let Some(keys) = &self.keys {
             keys.push(number, &mut self.batch);
@@ -76,14 +84,34 @@ impl Cutter {
     /// Adds one of the user's messages. Not inlined, as that would slow down generated messages.
     #[inline(never)]
     fn push_record(&mut self, record: &[u8], due_us: i64) -> Result<(), QueueClosed> {
+        self.make_room_for(record)?;
+        self.batch.push(record);
+        self.batch.push_due_us(due_us);
+        Ok(())
+    }
+
+    /// The same for a row. Like the library's producer, it converts each row when it is handed over, and not with its batch.
+    #[inline(never)]
+    #[expect(clippy::expect_used, reason = "each record was tried when the file was read")]
+    fn push_row(
+        &mut self,
+        records: &Records,
+        table: &RowTable,
+        number: u64,
+        due_us: i64,
+    ) -> Result<(), QueueClosed> {
+        let (record, key) = (records.message_at(number), self.keys.map(|keys| keys.key_at(number)));
+        self.make_room_for(record)?;
+        table.push(&mut self.batch, record, due_us, key).expect("the record fits the schema");
+        Ok(())
+    }
+
+    fn make_room_for(&mut self, record: &[u8]) -> Result<(), QueueClosed> {
         // Generated messages are too large to get that many into a batch.
         if self.batch.len() >= Cadence::MAX_BATCH_MESSAGES {
             self.cut()?;
         }
-        self.make_room(record.len())?;
-        self.batch.push(record);
-        self.batch.push_due_us(due_us);
-        Ok(())
+        self.make_room(record.len())
     }
 
     /// Cuts the batch if `bytes` more would make it too large.
@@ -147,7 +175,10 @@ impl Cutter {
 
     /// Closes and returns the batch, and replaces it by an empty one with room for as much.
     fn take(&mut self) -> Batch {
-        let mut successor = Batch::with_capacity(self.batch.len(), self.batch.bytes());
+        let mut successor = match self.batch.schema() {
+            Some(schema) => Batch::with_schema(schema),
+            None => Batch::with_capacity(self.batch.len(), self.batch.bytes()),
+        };
         // A batch may be full in the middle of a hand-over, which then continues in the next one.
         successor.handed_over_at(self.handed_over_us);
         self.batch.sealed_at(self.anchor.now_us());

@@ -23,7 +23,7 @@ use crate::model::config::ProducerArgs;
 use crate::model::events::{
     Event, Produced, ProducerSummary, ProducerTimes, Purpose, SentInterval, progress_ticks,
 };
-use crate::model::workload::{Keys, MAX_BATCH_BYTES, Padding, Payload, Records, Schedule};
+use crate::model::workload::{Keys, MAX_BATCH_BYTES, Padding, Payload, Records, RowTable, Schedule};
 use crate::system::machine::ResourceUsage;
 use crate::transport::{Acknowledged, Batch, Sender, Sent, Topic};
 use s3mq_clock::Anchor;
@@ -45,6 +45,7 @@ pub(crate) struct Settings {
     pub(crate) padding: Padding,
     pub(crate) compression_ratio: Option<f64>,
     pub(crate) records: Option<Arc<Records>>,
+    pub(crate) rows: Option<RowTable>,
     pub(crate) keys: Option<Keys>,
     pub(crate) interval: Duration,
 }
@@ -84,13 +85,14 @@ impl Settings {
             message_size: args.message.size().map_err(Failure::usage)?,
             padding: args.message.payload,
             compression_ratio: args.compressibility.compression_ratio,
-            records: args.payload_file.read().map_err(Failure::usage)?.map(Arc::new),
+            records: args.records()?.map(Arc::new),
+            rows: args.rows.clone(),
             keys: args.keys.keys(args.arrival.seed),
             interval: args.timeline.interval_seconds.as_duration(),
         })
     }
 
-    fn pacer(
+    fn pacer<S: Sender>(
         &self,
         start_ns: u64,
         stop: CancellationToken,
@@ -107,9 +109,12 @@ impl Settings {
             commits_together: self.commits_together,
             max_batch_bytes: self.max_batch_bytes,
             timeline: Timeline::new(&self.anchor, start_ns, self.interval, ended),
-            content: match &self.records {
-                Some(records) => Content::Records(records.clone()),
-                None => Content::Stamped(Payload::with_ratio(
+            content: match (&self.records, &self.rows) {
+                (Some(records), Some(table)) if S::TAKES_ROWS => {
+                    Content::Rows(records.clone(), table.clone())
+                }
+                (Some(records), _) => Content::Records(records.clone()),
+                (None, _) => Content::Stamped(Payload::with_ratio(
                     self.message_size,
                     self.padding,
                     self.compression_ratio,
@@ -156,7 +161,7 @@ pub(crate) async fn produce<S: Sender>(
     let (cut, mut batches) = mpsc::channel(1);
     let (intervals, mut ended) = mpsc::unbounded_channel();
     let start_ns = start_ns.unwrap_or_else(s3mq_clock::monotonic_ns);
-    let pacer = config.pacer(start_ns, stop.clone(), cut, sender.backpressure(), intervals);
+    let pacer = config.pacer::<S>(start_ns, stop.clone(), cut, sender.backpressure(), intervals);
     let pacer = spawn_blocking(move || if S::LINGERS { pacer.run_eagerly() } else { pacer.run() });
 
     let mut commits = Commits { report, all: Latencies::default(), of_interval: Latencies::default() };

@@ -83,7 +83,7 @@ impl Pacer {
             Schedule::Flood { .. } | Schedule::FloodFor(_) => 0,
         };
         let mut cutter = Cutter {
-            batch: Batch::default(),
+            batch: self.content.batch(),
             handed_over_us: 0,
             held_up_ns: 0,
             anchor: self.anchor.clone(),

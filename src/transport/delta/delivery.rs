@@ -1,6 +1,8 @@
 //! The queue's batches as a consumer counts them.
 
+use std::borrow::Cow;
 use std::io::{self, Write};
+use std::iter::repeat;
 
 use crate::model::workload::due_us;
 use crate::transport::{Delivery, Head, Lost};
@@ -18,6 +20,23 @@ impl Rows {
             Self::OfTable(batch) => batch.part(0..batch.len()),
             Self::OfSubscription(messages) => messages.part(),
         }
+    }
+
+    fn has_bytes(&self) -> bool {
+        self.messages().next().is_some()
+    }
+
+    /// The numbers of typed rows, which have no column for them. The log has that of a file's first row.
+    fn numbers_by_log(&self) -> Option<Vec<i64>> {
+        let BatchPart { batch, messages } = self.part();
+        let first = batch.origin.filter(|_| !self.has_bytes())?.first_seq;
+        let number = |row: u64| first.saturating_add(row) as i64;
+        Some(match self {
+            Self::OfTable(_) => messages.map(|row| number(row as u64)).collect(),
+            Self::OfSubscription(messages) => {
+                messages.positions().map(|place| number(place.message - batch.position.message)).collect()
+            }
+        })
     }
 }
 
@@ -42,11 +61,14 @@ impl Delivery for Rows {
     }
 
     fn due_us(&self) -> Option<impl Iterator<Item = Option<i64>>> {
-        self.part().due_us()
+        let part = self.part();
+        let column = part.due_us();
+        (column.is_some() || !self.has_bytes())
+            .then(|| column.into_iter().flatten().chain(repeat(None)).take(part.messages.len()))
     }
 
-    fn numbers(&self) -> impl Iterator<Item = &[i64]> {
-        self.part().sequences()
+    fn numbers(&self) -> impl Iterator<Item = Cow<'_, [i64]>> {
+        self.part().sequences().map(Cow::from).chain(self.numbers_by_log().map(Cow::from))
     }
 
     fn write_journal(
@@ -56,12 +78,11 @@ impl Delivery for Rows {
         raw: &mut impl Write,
     ) -> io::Result<()> {
         let Self::OfSubscription(messages) = self else { return Ok(()) };
-        let part = messages.part();
-        let mut beside = part.due_us();
-        for (place, text) in messages.positions().zip(part.messages()) {
+        let (mut beside, mut texts) = (self.due_us(), self.messages());
+        for place in messages.positions() {
             let due_us = match &mut beside {
                 Some(due_us) => due_us.next().flatten(),
-                None => due_us(text),
+                None => texts.next().and_then(due_us),
             };
             let received_us = due_us.and_then(|_| measured_us.next()).unwrap_or(received_us);
             let due_us = due_us.map_or_else(String::new, |us| us.to_string());

@@ -9,6 +9,7 @@ use tokio::task::JoinSet;
 use super::link::Link;
 use crate::model::events::{CheckpointCounts, Mark, MarkKind, Requests};
 use crate::model::role::Kind;
+use crate::model::workload::RowTable;
 use crate::transport::{Acknowledged, Health, Sender, Sent};
 use s3mq_queue::{
     Batch, Cadence, Checkpoint, CheckpointOutcome, Lake, Notice, Producer, ProducerOptions, QueueError,
@@ -27,11 +28,18 @@ impl TableSender {
     pub(crate) async fn open(
         lake: &Lake,
         options: ProducerOptions,
+        rows: Option<&RowTable>,
         commit_interval: Duration,
     ) -> Result<Self, QueueError> {
         let is_in_group = options.group_commit.is_some();
         let (notice, received) = mpsc::unbounded_channel();
-        let queue = Producer::open(lake, ProducerOptions { notices: Some(notice), ..options }).await?;
+        let options = ProducerOptions { notices: Some(notice), ..options };
+        let queue = match rows {
+            Some(RowTable { schema, key }) => {
+                Producer::open_with_schema(lake, options, schema, key.as_deref()).await?
+            }
+            None => Producer::open(lake, options).await?,
+        };
         let notices = Notices {
             received,
             checkpoints: CheckpointCounts::default(),
@@ -50,6 +58,8 @@ impl TableSender {
 #[async_trait]
 impl Sender for TableSender {
     type Error = QueueError;
+
+    const TAKES_ROWS: bool = true;
 
     fn health(&self) -> &dyn Health {
         &self.link

@@ -68,7 +68,9 @@ impl Topic for Table {
 
     async fn sender(&self, args: &ProducerArgs, anchor: &Anchor) -> Result<TableSender, Failure> {
         let options = ProducerOptions { checkpoint_by: self.checkpoints(), ..producer_options(args, anchor) };
-        let mut sender = TableSender::open(&self.polled(args.poll), options, args.commit.interval()).await?;
+        let mut sender =
+            TableSender::open(&self.polled(args.poll), options, args.rows.as_ref(), args.commit.interval())
+                .await?;
         if let Some(retention) = args.retention.retention {
             sender.background.spawn(upkeep::retain(self.flags.clone(), retention, args.keep_unacknowledged));
         }
@@ -91,7 +93,7 @@ impl Topic for Table {
             anchor: anchor.clone(),
         };
         let (lake, subscription) =
-            (self.polled(args.poll.poll), args.subscription.subscribed(options.clone()));
+            (self.polled(args.poll.poll).with_rows(), args.subscription.subscribed(options.clone()));
         Ok(receiver(&lake, options, subscription, args.commit.interval(), stop, report).await?)
     }
 }

@@ -10,6 +10,7 @@
 //! | 7 | how many messages of the stream came before |
 //! | 8 | only with `--payload-file`: the due time, in Unix microseconds |
 
+use std::borrow::Cow;
 use std::ffi::CStr;
 
 use rdkafka::Message;
@@ -149,7 +150,7 @@ impl Delivery for Records {
         self.batch.due_us(0).map(|_| (0..self.batch.len()).map(|index| self.batch.due_us(index)))
     }
 
-    fn numbers(&self) -> impl Iterator<Item = &[i64]> {
-        std::iter::once(&self.numbers[..])
+    fn numbers(&self) -> impl Iterator<Item = Cow<'_, [i64]>> {
+        std::iter::once(Cow::from(&self.numbers))
     }
 }
