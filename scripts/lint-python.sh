@@ -9,6 +9,6 @@ python=$(scripts/python-env.sh "${1:?usage: lint-python.sh VIRTUAL_ENVIRONMENT}"
 files=$("$python" -m ruff check --show-files | grep '\.pyi\?$' | grep -v "^$(pwd -P)/python/tests/")
 mypy() { tr '\n' '\0' | xargs -0 "$python" -m mypy --strict --cache-dir=/dev/null "$@"; }
 # The package, and the files that use it.
-package="^$(pwd -P)/\(python/\|examples/\|scripts/benchmarks/python_roles\)"
+package="^$(pwd -P)/\(python/\|examples/\|scripts/benchmarks/[a-z]*_roles\)"
 grep -v "$package" <<< "$files" | mypy --follow-imports=skip
 grep "$package" <<< "$files" | mypy --disable-error-code=import-untyped

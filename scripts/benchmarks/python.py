@@ -25,14 +25,14 @@ SLOW_STORE = "[[rule]]\nmethod = 'PUT'\nkey = '*.parquet'\naction = 'bandwidth'\
 
 
 @cache
-def interpreter(wheel: str, scratch: Path) -> Path:
+def interpreter(wheel: str, scratch: Path, packages: tuple[str, ...] = ("confluent-kafka", "pyarrow")) -> Path:
     """The Python of an environment that has the package. `wheel` is one already, a wheel, or empty to build one."""
     if wheel and (ROOT / wheel).is_dir():
         return ROOT / wheel / "bin" / "python"
     wheel = str(ROOT / (wheel or output(SCRIPTS / "wheel.sh", "target/wheels")))
     output(sys.executable, "-m", "venv", scratch / "venv")
     pip = [str(scratch / "venv/bin/pip"), "install", "--quiet", "--disable-pip-version-check"]
-    output(*pip, "--constraint=python/tests/requirements.txt", wheel, "confluent-kafka", "pyarrow")
+    output(*pip, "--constraint=python/tests/requirements.txt", wheel, *packages)
     return scratch / "venv/bin/python"
 
 
