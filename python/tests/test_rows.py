@@ -308,6 +308,30 @@ def test_a_slice_of_nested_structs_is_sent(queue: s3mq.Queue) -> None:
     assert rows(queue, producer.committed) == sent[2:]
 
 
+def test_an_empty_slice_is_sent(queue: s3mq.Queue) -> None:
+    batch = pa.record_batch({"text": ["a", "b", "c"], "bytes": [b"a", b"b", b"c"]})
+    with queue.producer(schema=batch.schema) as producer:
+        producer.send_batch(batch.slice(2, 0))
+        producer.send_batch(batch.slice(2))
+    assert rows(queue, producer.committed) == [{"text": "c", "bytes": b"c"}]
+
+
+@pytest.mark.parametrize("kind", ["string", "large_string", "string_view"])
+def test_a_string_that_is_not_utf8_harms_no_other_row(queue: s3mq.Queue, kind: str) -> None:
+    def unchecked(*values: bytes) -> Any:
+        return pa.array(values, kind.replace("string", "binary")).view(kind)
+
+    with queue.producer(schema=ORDERS, commit_interval=NEVER) as producer:
+        producer.send({"customer": "before"})
+        # The second is UTF-8 but for where it is cut.
+        for names in (unchecked(b"a", b"\xff"), unchecked(b"a", b"\xc3", b"\xa4")):
+            for column in (names, pa.DictionaryArray.from_arrays(pa.array(range(len(names))), names)):
+                with pytest.raises(s3mq.InvalidError, match="row 1: `customer`: a string that is not UTF-8"):
+                    producer.send_batch(pa.table({"customer": column}))
+        producer.send_batch(pa.table({"customer": unchecked(b"\xff", b"after")[1:]}))
+    assert [row["customer"] for row in rows(queue, producer.committed)] == ["before", "after"]
+
+
 def test_a_frame_of_pandas_is_converted_by_value(store: Store, queue: s3mq.Queue) -> None:
     frame = pd.DataFrame(
         {

@@ -1,15 +1,16 @@
 //! Arrow batches of other shapes and types as batches of a schema: users' frames, and those of data files.
 //!
-//! An array that has the right type is shared. Structs and lists are taken apart, and any other array is converted value by
+//! Structs and lists are taken apart. Another array is shared or converted [at once](at_once) if it can be, and else value by
 //! value, by the rules of [`Column`]. Arrow may keep any value under a null struct or list; such values are never judged.
+
+mod at_once;
 
 use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
-use arrow_array::types::{Decimal128Type, TimestampMicrosecondType};
 use arrow_array::{Array, ArrayRef, RecordBatch, StructArray, UInt64Array, new_null_array};
 use arrow_buffer::{ArrowNativeType, NullBuffer, OffsetBuffer};
-use arrow_schema::{DataType, Fields, TimeUnit};
+use arrow_schema::{DataType, Fields};
 use arrow_select::take::take;
 
 use crate::column::{Column, missing_field, nested, not_nullable, offset, repeated_field, unknown_field};
@@ -138,23 +139,16 @@ impl Source {
                 return Err(not_nullable().in_row(row));
             }
         }
-        let data_type = field.arrow.data_type();
         match (field.kind, array.data_type(), Lists::new(array)) {
             (Kind::Struct, DataType::Struct(_), _) => {
                 let children = self.children(field, array.as_struct(), present.as_ref())?;
-                nested(data_type, None, children, present, array.len()).map_err(RowError::new)
+                nested(field.arrow.data_type(), None, children, present, array.len()).map_err(RowError::new)
             }
             (Kind::List, _, Some(lists)) | (Kind::Map, DataType::Map(..), Some(lists)) => {
                 self.lists(field, &lists, present, array.len())
             }
-            (Kind::Timestamp | Kind::TimestampNtz, DataType::Timestamp(TimeUnit::Microsecond, zone), _)
-                if self == Self::File || zone.is_some() == (field.kind == Kind::Timestamp) =>
-            {
-                let times = array.as_primitive::<TimestampMicrosecondType>().clone();
-                Ok(Arc::new(times.with_data_type(data_type.clone())))
-            }
-            (kind, found, _) if found == data_type && is_valid_as_it_is(kind, array) => Ok(array.clone()),
-            _ => self.by_value(field, array, present.as_ref()),
+            _ => at_once::convert(self, field, array)
+                .map_or_else(|| self.by_value(field, array, present.as_ref()), Ok),
         }
     }
 
@@ -204,21 +198,17 @@ impl Source {
                 column.push_null();
                 continue;
             }
-            let value = Value::from_array(array, row);
-            let value = if self == Self::File { as_stored(field.kind, value) } else { value };
+            let value = match Value::from_array(array, row) {
+                // An array that came by Arrow's C interface was never checked.
+                Value::Text(text) if str::from_utf8(text.as_bytes()).is_err() => {
+                    Value::Unsupported("a string that is not UTF-8".into())
+                }
+                value if self == Self::File => as_stored(field.kind, value),
+                value => value,
+            };
             column.push(&value).map_err(|error| error.in_row(row))?;
         }
         column.finish().map_err(RowError::new)
-    }
-}
-
-/// Whether an array of the right type needs no check of its values. Arrow doesn't enforce the precision of decimals.
-fn is_valid_as_it_is(kind: Kind, array: &dyn Array) -> bool {
-    match kind {
-        Kind::Decimal { precision, .. } => {
-            array.as_primitive::<Decimal128Type>().validate_decimal_precision(precision).is_ok()
-        }
-        _ => !kind.is_nested(),
     }
 }
 

@@ -62,6 +62,33 @@ fn foreign_types_are_converted_if_every_value_fits() {
 }
 
 #[test]
+fn slices_of_the_types_of_pandas_and_polars_keep_their_values() {
+    let texts =
+        [Some("dropped"), Some("größer than a view holds"), None, Some(""), Some("ä"), Some("dropped")];
+    let bytes = texts.map(|text| text.map(str::as_bytes));
+    let times = |unit: i64| vec![Some(i64::MAX), Some(-unit), None, Some(0), Some(86_400 * unit), Some(1)];
+    let columns = [
+        ("string", array(StringArray::from_iter(texts))),
+        ("string", array(LargeStringArray::from_iter(texts))),
+        ("string", array(StringViewArray::from_iter(texts))),
+        ("string", array(DictionaryArray::<Int8Type>::from_iter(texts))),
+        ("binary", array(LargeBinaryArray::from_iter(bytes))),
+        ("binary", array(BinaryViewArray::from_iter(bytes))),
+        ("timestamp_ntz", array(TimestampSecondArray::from(times(1)))),
+        ("timestamp_ntz", array(TimestampMillisecondArray::from(times(1000)))),
+        ("timestamp", array(TimestampNanosecondArray::from(times(1_000_000_000)).with_timezone("+01:00"))),
+    ];
+    for (kind, column) in columns {
+        for frame in [4, 1, 0].map(|len| batch([("x", column.slice(1, len))])) {
+            assert_eq!(lines(&only(kind).conform_frame(&frame).unwrap()), lines(&frame), "{frame:?}");
+        }
+    }
+    let unused =
+        DictionaryArray::new(Int8Array::from(vec![1, 1]), array(TimestampNanosecondArray::from(vec![1, 0])));
+    assert_eq!(conform("timestamp_ntz", unused), [r#""1970-01-01T00:00:00""#; 2].join(" "));
+}
+
+#[test]
 fn a_value_that_does_not_fit_is_refused_by_row_and_field() {
     assert_eq!(
         conform("long", UInt64Array::from(vec![1, u64::MAX])),

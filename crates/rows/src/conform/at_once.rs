@@ -1,0 +1,94 @@
+//! Converts whole arrays of the types that pandas, polars and data files have most.
+//!
+//! These are shortcuts, and refuse nothing: `None` leaves an array to the conversion by value, which has the rules.
+
+use std::sync::Arc;
+
+use arrow_array::cast::AsArray;
+use arrow_array::types::*;
+use arrow_array::{Array, ArrayRef, GenericByteArray, GenericByteViewArray, TimestampMicrosecondArray};
+use arrow_buffer::{ArrowNativeType, Buffer, OffsetBuffer};
+use arrow_schema::{DataType, TimeUnit};
+use arrow_select::take::take;
+
+use super::Source;
+use crate::schema::{Field, Kind};
+
+pub(super) fn convert(source: Source, field: &Field, array: &ArrayRef) -> Option<ArrayRef> {
+    // An empty slice that came by Arrow's C interface has an offset beyond its bytes.
+    if array.is_empty() || field.kind.is_nested() {
+        return None;
+    }
+    let data_type = field.arrow.data_type();
+    match (field.kind, array.data_type()) {
+        // Neither pyarrow nor that interface checks that strings are UTF-8. Making a new array does.
+        (Kind::String, DataType::Utf8) if spanned(array.as_string::<i32>()).is_ascii() => Some(array.clone()),
+        (Kind::String, DataType::Utf8) => with_new_offsets::<Utf8Type>(array.as_string::<i32>()),
+        (Kind::String, DataType::LargeUtf8) => with_new_offsets::<Utf8Type>(array.as_string::<i64>()),
+        (Kind::String, DataType::Utf8View) => from_views::<Utf8Type>(array.as_string_view()),
+        (Kind::Binary, DataType::LargeBinary) => with_new_offsets::<BinaryType>(array.as_binary::<i64>()),
+        (Kind::Binary, DataType::BinaryView) => from_views::<BinaryType>(array.as_binary_view()),
+        (Kind::Timestamp | Kind::TimestampNtz, DataType::Timestamp(unit, zone))
+            if source == Source::File || zone.is_some() == (field.kind == Kind::Timestamp) =>
+        {
+            Some(Arc::new(micros(array, *unit)?.with_data_type(data_type.clone())))
+        }
+        (_, DataType::Dictionary(..)) => {
+            // A short slice keeps the whole dictionary.
+            let dictionary = Some(array.as_any_dictionary()).filter(|it| it.values().len() <= array.len())?;
+            take(&convert(source, field, dictionary.values())?, dictionary.keys(), None).ok()
+        }
+        (_, found) if found != data_type => None,
+        // Arrow doesn't enforce the precision.
+        (Kind::Decimal { precision, .. }, _) => {
+            let fits = array.as_primitive::<Decimal128Type>().validate_decimal_precision(precision).is_ok();
+            fits.then(|| array.clone())
+        }
+        _ => Some(array.clone()),
+    }
+}
+
+/// The bytes of its values, which in a slice are not all that it has.
+fn spanned(array: &GenericByteArray<impl ByteArrayType>) -> Buffer {
+    let [start, end] = [0, array.len()].map(|index| array.value_offsets()[index].as_usize());
+    array.values().slice_with_length(start, end - start)
+}
+
+fn with_new_offsets<T: ByteArrayType<Offset = i32>>(
+    array: &GenericByteArray<impl ByteArrayType>,
+) -> Option<ArrayRef> {
+    let (bytes, start) = (spanned(array), array.value_offsets()[0].as_usize());
+    i32::try_from(bytes.len()).ok()?;
+    let offsets = array.value_offsets().iter().map(|offset| (offset.as_usize() - start) as i32);
+    let offsets = OffsetBuffer::new(offsets.collect());
+    Some(Arc::new(GenericByteArray::<T>::try_new(offsets, bytes, array.nulls().cloned()).ok()?))
+}
+
+fn from_views<T: ByteArrayType<Offset = i32>>(
+    array: &GenericByteViewArray<impl ByteViewType>,
+) -> Option<ArrayRef> {
+    let (mut bytes, mut offsets) = (Vec::<u8>::new(), vec![0]);
+    for value in array {
+        bytes.extend_from_slice(value.map_or(&[], AsRef::as_ref));
+        offsets.push(i32::try_from(bytes.len()).ok()?);
+    }
+    let offsets = OffsetBuffer::new(offsets.into());
+    Some(Arc::new(GenericByteArray::<T>::try_new(offsets, bytes.into(), array.nulls().cloned()).ok()?))
+}
+
+fn micros(times: &dyn Array, unit: TimeUnit) -> Option<TimestampMicrosecondArray> {
+    fn each<T: ArrowTimestampType>(
+        times: &dyn Array,
+        micros: impl Fn(i64) -> Option<i64>,
+    ) -> Option<TimestampMicrosecondArray> {
+        times.as_primitive::<T>().try_unary(|time| micros(time).ok_or(())).ok()
+    }
+    match unit {
+        TimeUnit::Second => each::<TimestampSecondType>(times, |time| time.checked_mul(1_000_000)),
+        TimeUnit::Millisecond => each::<TimestampMillisecondType>(times, |time| time.checked_mul(1000)),
+        TimeUnit::Microsecond => Some(times.as_primitive().clone()),
+        TimeUnit::Nanosecond => {
+            each::<TimestampNanosecondType>(times, |time| (time % 1000 == 0).then_some(time / 1000))
+        }
+    }
+}
