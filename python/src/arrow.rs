@@ -194,13 +194,8 @@ impl Reading {
 impl RecordBatches {
     pub(crate) fn new(batch: &Bound<'_, PyAny>, schema: Option<Schema>) -> PyResult<Self> {
         let frames = Frames::import(batch, DATA)?;
-        if schema.is_none() {
-            check_names(frames.fields()).map_err(InvalidError::new_err)?;
-        } else if !frames.is_table() {
-            return Err(InvalidError::new_err(
-                "the table has rows, so the batch must be a table, not one column",
-            ));
-        }
+        let checked = if schema.is_some() { frames.check_rows() } else { check_names(frames.fields()) };
+        checked.map_err(InvalidError::new_err)?;
         Ok(Self(Mutex::new(Reading { frames, schema, rows: None })))
     }
 }

@@ -18,6 +18,7 @@ use s3mq_queue::rows::MAX_DEPTH;
 
 use crate::errors::InvalidError;
 use crate::options::Argument;
+use crate::pandas;
 
 pub(crate) const SCHEMA: &CStr = c"arrow_schema";
 pub(crate) const ARRAY: &CStr = c"arrow_array";
@@ -32,10 +33,10 @@ pub(crate) fn import_schema(value: &Bound<'_, PyAny>) -> PyResult<Option<Fields>
     let Some(export) = value.getattr_opt("__arrow_c_schema__")? else { return Ok(None) };
     let capsule = export.call0()?.cast_into::<PyCapsule>()?;
     // SAFETY: the name of the capsule promises this struct, and the capsule outlives its use.
-    match data_type(unsafe { capsule.pointer_checked(Some(SCHEMA))?.cast().as_ref() })? {
-        DataType::Struct(fields) => Ok(Some(fields)),
-        _ => Ok(None),
-    }
+    let schema = unsafe { capsule.pointer_checked(Some(SCHEMA))?.cast().as_ref() };
+    let DataType::Struct(fields) = data_type(schema)? else { return Ok(None) };
+    pandas::check(schema).map_err(InvalidError::new_err)?;
+    Ok(Some(fields))
 }
 
 /// Arrow would follow any nesting, to the end of the stack.
@@ -56,6 +57,8 @@ pub(crate) struct Frames {
     fields: Fields,
     /// Whether the arrays are structs, or else the only column.
     is_table: bool,
+    /// Why its columns can't be taken for rows.
+    problem: Option<String>,
 }
 
 impl Frames {
@@ -95,15 +98,19 @@ impl Frames {
             DataType::Struct(fields) => (fields.iter().map(nullable).collect(), true),
             kind => (vec![Field::new(name, kind, true)].into(), false),
         };
-        Ok(Self { arrays: Box::new(arrays), fields, is_table })
+        Ok(Self { arrays: Box::new(arrays), fields, is_table, problem: pandas::check(schema).err() })
     }
 
     pub(crate) fn fields(&self) -> &Fields {
         &self.fields
     }
 
-    pub(crate) fn is_table(&self) -> bool {
-        self.is_table
+    /// Checks that it can be sent to a table of rows.
+    pub(crate) fn check_rows(&self) -> Result<(), String> {
+        if !self.is_table {
+            return Err("the table has rows, so the batch must be a table, not one column".to_owned());
+        }
+        self.problem.clone().map_or(Ok(()), Err)
     }
 
     fn read(&self, mut array: FFI_ArrowArray) -> Result<StructArray, ArrowError> {

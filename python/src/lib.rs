@@ -13,6 +13,7 @@ mod logs;
 mod message;
 mod metrics;
 mod options;
+mod pandas;
 mod producer;
 mod queue;
 mod runtime;

@@ -165,7 +165,6 @@ pub(crate) fn to_python<'py>(py: Python<'py>, value: &Value<'_>) -> PyResult<Bou
         _ => {
             let mut json = Vec::new();
             value.write_json(&mut json);
-
             String::from_utf8_lossy(&json).trim_matches('"').into_bound_py_any(py)
         }
     }

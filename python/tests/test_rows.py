@@ -332,6 +332,23 @@ def test_a_string_that_is_not_utf8_harms_no_other_row(queue: s3mq.Queue, kind: s
     assert [row["customer"] for row in rows(queue, producer.committed)] == ["before", "after"]
 
 
+def test_what_pandas_exports_only_as_metadata_is_refused(queue: s3mq.Queue) -> None:
+    months = pd.period_range("2026-01", periods=2, freq="M")
+    indexed = pd.DataFrame({"customer": ["a", "b"]}, index=pd.RangeIndex(5, 7, name="cents"))
+    with queue.producer(schema=ORDERS) as producer:
+        for frame, problem in (
+            (indexed, "the index `cents` of pandas would be lost"),
+            (pd.DataFrame({"customer": "a", "cents": months}), "`cents` has the type pandas.period"),
+            (pd.DataFrame({"customer": "a", "cents": pd.Categorical(months)}), "`cents` has the type pandas.period"),
+        ):
+            with pytest.raises(s3mq.InvalidError, match=problem):
+                producer.send_batch(frame)
+            with pytest.raises(s3mq.InvalidError, match=problem):
+                queue.producer(schema=pa.Schema.from_pandas(frame))
+        producer.send_batch(indexed.reset_index())
+    assert [row["cents"] for row in rows(queue, producer.committed)] == [5, 6]
+
+
 def test_a_frame_of_pandas_is_converted_by_value(store: Store, queue: s3mq.Queue) -> None:
     frame = pd.DataFrame(
         {
