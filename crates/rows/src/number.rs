@@ -14,7 +14,9 @@ pub(crate) fn scaled(value: &Value<'_>, scale: u8) -> Option<i128> {
         Value::Double(double) if double.fract() == 0.0 && double.abs() <= u64::MAX as f64 => {
             scaled(&Value::Integer(*double as i128), scale)
         }
-        Value::Float(float) if float.fract() == 0.0 => scaled(&Value::Double((*float).into()), scale),
+        Value::Float(float) if float.fract() == 0.0 && float.abs() <= u64::MAX as f32 => {
+            scaled(&Value::Integer(*float as i128), scale)
+        }
         // By its shortest digits: whoever writes 19.99 doesn't mean 19.98999999999999843...
         Value::Double(double) => parse_scaled(&format!("{double:e}"), scale),
         Value::Float(float) => parse_scaled(&format!("{float:e}"), scale),

@@ -266,6 +266,7 @@ fn a_callers_values_follow_the_same_rules() {
     assert_eq!(push("long", Value::Double(2.0)).unwrap(), "2");
     assert_eq!(push("long", Value::Double(2f64.powi(62))).unwrap(), "4611686018427387904");
     assert_eq!(push("decimal(10,2)", Value::Double(19.99)).unwrap(), "19.99");
+    assert_eq!(push("decimal(38,0)", Value::Float(1e30)).unwrap(), format!("1{}", "0".repeat(30)));
     assert_eq!(push("float", Value::Double(0.1)).unwrap(), "0.1");
     assert_eq!(push("string", Value::Bytes(b"a".into())).unwrap(), r#""a""#);
     for (kind, value) in [
