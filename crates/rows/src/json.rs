@@ -3,6 +3,5 @@
 mod read;
 mod write;
 
-pub use self::read::is_blank;
 pub(crate) use self::read::{read, without_bom};
 pub use self::write::{keys, write_json};

@@ -33,7 +33,7 @@ mod value;
 
 pub use builder::{RowBuilder, bytes};
 pub use error::{RowError, SchemaError};
-pub use json::{is_blank, keys, write_json};
+pub use json::{keys, write_json};
 pub use schema::{ColumnMapping, MAX_DEPTH, Schema};
 pub use stats::Stats;
 pub use value::Value;

@@ -23,11 +23,6 @@ pub(crate) fn without_bom(text: &[u8]) -> &[u8] {
     text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text)
 }
 
-/// Whether a line has nothing but white space, after a byte order mark or none.
-pub fn is_blank(line: &[u8]) -> bool {
-    without_bom(line).iter().all(u8::is_ascii_whitespace)
-}
-
 /// Pushes the row in a line.
 pub(crate) fn read(line: &[u8], rows: &mut Column) -> Result<(), RowError> {
     let text = str::from_utf8(without_bom(line))

@@ -5,7 +5,7 @@ use std::panic::{RefUnwindSafe, UnwindSafe};
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Date32Type, TimestampMicrosecondType};
 use arrow_array::{Date32Array, TimestampMicrosecondArray};
-use s3mq_rows::{Value, is_blank, keys};
+use s3mq_rows::{Value, keys};
 
 use super::*;
 
@@ -254,11 +254,6 @@ fn a_bad_line_is_refused_by_its_field_and_harms_no_other() {
 #[test]
 fn an_error_quotes_only_the_start_of_a_long_value() {
     assert!(read("long", &format!("\"{}\"", "ä".repeat(10_000))).unwrap_err().chars().count() < 150);
-}
-
-#[test]
-fn blank_lines_are_known() {
-    assert!(is_blank(b"") && is_blank(b"\xef\xbb\xbf \r\n") && !is_blank(b" {}"));
 }
 
 #[test]
