@@ -196,6 +196,15 @@ def test_no_reader_skips_a_row_that_matches(store: Store, queue: s3mq.Queue, sql
     assert len(list(files.get_fragments(pc.field("id") >= 10))) == 1
 
 
+def test_no_footer_has_bounds_that_leave_out_nan(store: Store, queue: s3mq.Queue) -> None:
+    schema = pa.schema({"n": pa.int64(), "x": pa.float64(), "map": pa.map_(pa.string(), pa.list_(pa.float32()))})
+    with queue.producer(schema=schema, commit_interval=NEVER) as producer:
+        for x in (1, math.nan):
+            producer.send({"n": 1, "x": x, "map": {"k": [x]}})
+    (file,) = delta(store).to_pyarrow_dataset().get_fragments()
+    assert [file.metadata.row_group(0).column(leaf).is_stats_set for leaf in range(4)] == [True, False, True, False]
+
+
 @pytest.mark.parametrize(
     ("row", "problem"),
     [

@@ -200,17 +200,6 @@ impl Schema {
         self.root.descendants("").iter().any(|(_, field)| field.kind == Kind::TimestampNtz)
     }
 
-    /// The indexes of the Parquet leaf columns that must be written without statistics: the floating-point ones. Parquet's
-    /// bounds ignore NaN, which DuckDB and Spark sort above all numbers, so they would skip rows that match.
-    pub fn leaves_without_footer_statistics(&self) -> Vec<usize> {
-        let kinds = self.root.descendants("").into_iter().map(|(_, field)| field.kind);
-        let leaves = kinds.filter(|kind| !kind.is_nested()).enumerate();
-        leaves
-            .filter(|(_, kind)| matches!(kind, Kind::Float | Kind::Double))
-            .map(|(index, _)| index)
-            .collect()
-    }
-
     /// Checks that a table may be created with it: one that Spark can read, and that no reader takes for a table of bytes.
     pub fn check_new_table(&self) -> Result<(), SchemaError> {
         if let Some(data) =

@@ -30,13 +30,6 @@ fn floats_have_bounds_only_if_all_are_finite_and_zero_has_both_signs() {
     assert_eq!(bounds("double", &["-0.0"]).unwrap(), "-0.0 0.0");
     assert_eq!(bounds("double", &["0.0"]).unwrap(), "-0.0 0.0");
     assert_eq!(bounds("float", &["0.1", "-2"]).unwrap(), "-2.0 0.10000000149011612");
-    let nested = record([
-        ("a", json!("long")),
-        ("b", map("double", list("float"))),
-        ("c", json!("string")),
-        ("d", json!("double")),
-    ]);
-    assert_eq!(schema(&nested).leaves_without_footer_statistics(), [1, 2, 4]);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use arrow_array::RecordBatch;
 use parquet::arrow::arrow_writer::ArrowWriterOptions;
 use parquet::arrow::{ArrowSchemaConverter, ArrowWriter};
+use parquet::basic::Type;
 use parquet::errors::Result;
 use parquet::file::properties::{EnabledStatistics, WriterPropertiesBuilder};
 use s3mq_rows::{Schema, Stats};
@@ -22,11 +23,15 @@ impl RowWriter {
             .set_created_by(CREATED_BY.to_owned())
             .set_statistics_enabled(EnabledStatistics::Chunk)
             .set_offset_index_disabled(true);
-        // The bounds of floats leave NaN out, and readers skip it by them.
-        let leaves = ArrowSchemaConverter::new().convert(schema.arrow())?;
-        for leaf in schema.leaves_without_footer_statistics() {
-            let path = leaves.column(leaf).path().clone();
-            properties = properties.set_column_statistics_enabled(path, EnabledStatistics::None);
+        for leaf in ArrowSchemaConverter::new().convert(schema.arrow())?.columns() {
+            let path = leaf.path().clone();
+            properties = match leaf.physical_type() {
+                // Their bounds leave out NaN, which DuckDB and Spark sort above all numbers, and would skip.
+                Type::FLOAT | Type::DOUBLE => {
+                    properties.set_column_statistics_enabled(path, EnabledStatistics::None)
+                }
+                _ => properties,
+            };
         }
         let options =
             ArrowWriterOptions::new().with_properties(properties.build()).with_skip_arrow_metadata(true);
