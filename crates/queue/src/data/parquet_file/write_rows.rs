@@ -3,12 +3,15 @@
 use arrow_array::RecordBatch;
 use parquet::arrow::arrow_writer::ArrowWriterOptions;
 use parquet::arrow::{ArrowSchemaConverter, ArrowWriter};
-use parquet::basic::Type;
+use parquet::basic::{Encoding, Type};
 use parquet::errors::Result;
 use parquet::file::properties::{EnabledStatistics, WriterPropertiesBuilder};
 use s3mq_rows::{Schema, Stats};
 
 use super::{CREATED_BY, Encoded, checksum, statistics};
+
+/// A column whose dictionary reaches this size goes on without one. A larger one is slow, and saves little in a small file.
+const DICTIONARY_BYTES: usize = 128 << 10;
 
 /// Writes one data file.
 pub(super) struct RowWriter {
@@ -22,6 +25,7 @@ impl RowWriter {
         let mut properties = properties
             .set_created_by(CREATED_BY.to_owned())
             .set_statistics_enabled(EnabledStatistics::Chunk)
+            .set_dictionary_page_size_limit(DICTIONARY_BYTES)
             .set_offset_index_disabled(true);
         for leaf in ArrowSchemaConverter::new().convert(schema.arrow())?.columns() {
             let path = leaf.path().clone();
@@ -30,6 +34,10 @@ impl RowWriter {
                 Type::FLOAT | Type::DOUBLE => {
                     properties.set_column_statistics_enabled(path, EnabledStatistics::None)
                 }
+                // Ids and times rise and seldom repeat, and few values take few bits this way too.
+                Type::INT32 | Type::INT64 => properties
+                    .set_column_dictionary_enabled(path.clone(), false)
+                    .set_column_encoding(path, Encoding::DELTA_BINARY_PACKED),
                 _ => properties,
             };
         }
