@@ -258,7 +258,11 @@ impl Column {
 
     /// Checks that these values can be the keys of one map: Spark and DuckDB fail on a key that is there twice.
     pub(crate) fn check_keys(&self, keys: Range<usize>) -> Result<(), RowError> {
-        if self.has_duplicates(keys) { Err(RowError::new("the map has a key twice")) } else { Ok(()) }
+        if keys.len() > 1 && self.has_duplicates(keys) {
+            Err(RowError::new("the map has a key twice"))
+        } else {
+            Ok(())
+        }
     }
 
     fn has_duplicates(&self, keys: Range<usize>) -> bool {

@@ -1,8 +1,6 @@
 //! Dates and times in ISO 8601 and the proleptic Gregorian calendar, over the whole range of Delta's types. chrono ends at
 //! the year 262,142, before either of them.
 
-use std::io::Write;
-
 use crate::value::Value;
 
 const NANOS_PER_SECOND: i128 = 1_000_000_000;
@@ -149,13 +147,24 @@ pub(crate) fn micros(value: &Value<'_>, has_zone: bool) -> Option<i64> {
     (i128::from(micros) * 1000 == nanos).then_some(micros)
 }
 
+/// `number` is not negative, and has at most so many `digits`.
+fn write_part(before: &[u8], mut number: i64, digits: usize, out: &mut Vec<u8>) {
+    out.extend(before);
+    out.resize(out.len() + digits, b'0');
+    for digit in out.iter_mut().rev().take(digits) {
+        *digit += (number % 10) as u8;
+        number /= 10;
+    }
+}
+
 pub(crate) fn write_date(days: i64, out: &mut Vec<u8>) {
     let (year, month, day) = civil_from_days(days);
-    // Writing to a `Vec` can't fail.
-    let _ = match year {
-        0..=9999 => write!(out, "{year:04}-{month:02}-{day:02}"),
-        _ => write!(out, "{year:+05}-{month:02}-{day:02}"),
-    };
+    match year {
+        0..=9999 => write_part(b"", year, 4, out),
+        _ => out.extend(format!("{year:+05}").as_bytes()),
+    }
+    write_part(b"-", month, 2, out);
+    write_part(b"-", day, 2, out);
 }
 
 /// Without a zone, and with 0, 3, 6 or 9 digits after the second.
@@ -163,11 +172,13 @@ pub(crate) fn write_time(nanos: i128, out: &mut Vec<u8>) {
     write_date(nanos.div_euclid(NANOS_PER_DAY) as i64, out);
     let of_day = nanos.rem_euclid(NANOS_PER_DAY) as i64;
     let (seconds, nanos) = (of_day / NANOS_PER_SECOND as i64, of_day % NANOS_PER_SECOND as i64);
-    let _ = write!(out, "T{:02}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60);
-    let _ = match nanos {
-        0 => Ok(()),
-        _ if nanos % 1_000_000 == 0 => write!(out, ".{:03}", nanos / 1_000_000),
-        _ if nanos % 1000 == 0 => write!(out, ".{:06}", nanos / 1000),
-        _ => write!(out, ".{nanos:09}"),
-    };
+    write_part(b"T", seconds / 3600, 2, out);
+    write_part(b":", seconds / 60 % 60, 2, out);
+    write_part(b":", seconds % 60, 2, out);
+    match nanos {
+        0 => {}
+        _ if nanos % 1_000_000 == 0 => write_part(b".", nanos / 1_000_000, 3, out),
+        _ if nanos % 1000 == 0 => write_part(b".", nanos / 1000, 6, out),
+        _ => write_part(b".", nanos, 9, out),
+    }
 }

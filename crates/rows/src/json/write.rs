@@ -1,7 +1,6 @@
 //! Values as JSON. Writing to a `Vec` can't fail, so those results are ignored.
 
-use std::borrow::Cow;
-
+use arrow_array::builder::StringBuilder;
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, RecordBatch, StringArray};
 use base64::Engine;
@@ -27,12 +26,20 @@ pub fn write_json(batch: &RecordBatch, row: usize, out: &mut Vec<u8>) {
 /// The values of a key column as text: strings as they are, others as JSON spells them, without quotes.
 // Subscriptions keep positions by the hash of this text, so it must never change.
 pub fn keys(column: &dyn Array) -> StringArray {
-    let key =
-        |index| Some(Value::from_array(column, index)).filter(|key| *key != Value::Null).map(Value::into_key);
-    column.as_string_opt().cloned().unwrap_or_else(|| (0..column.len()).map(key).collect())
+    if let Some(strings) = column.as_string_opt() {
+        return strings.clone();
+    }
+    let (mut keys, mut json) = (StringBuilder::with_capacity(column.len(), 0), Vec::new());
+    for index in 0..column.len() {
+        match Value::from_array(column, index) {
+            Value::Null => keys.append_null(),
+            key => keys.append_value(key.as_key(&mut json)),
+        }
+    }
+    keys.finish()
 }
 
-impl<'a> Value<'a> {
+impl Value<'_> {
     /// Appends it as JSON, spelled as by [`write_json`].
     pub fn write_json(&self, out: &mut Vec<u8>) {
         match self {
@@ -61,18 +68,20 @@ impl<'a> Value<'a> {
                 });
             }
             Self::Map(entries) => {
-                joined(b"{}", entries, out, |(key, value), out| member(&key.clone().into_key(), value, out));
+                let mut json = Vec::new();
+                joined(b"{}", entries, out, |(key, value), out| member(key.as_key(&mut json), value, out));
             }
         }
     }
 
-    fn into_key(self) -> Cow<'a, str> {
+    /// A string, or else its JSON without quotes, which is made in `json`.
+    fn as_key<'k>(&'k self, json: &'k mut Vec<u8>) -> &'k str {
         if let Self::Text(text) = self {
             return text;
         }
-        let mut json = Vec::new();
-        self.write_json(&mut json);
-        String::from_utf8_lossy(&json).trim_matches('"').to_owned().into()
+        json.clear();
+        self.write_json(json);
+        str::from_utf8(json).unwrap_or_default().trim_matches('"')
     }
 }
 
@@ -96,7 +105,7 @@ fn joined<T>(
     brackets: &[u8; 2],
     items: impl IntoIterator<Item = T>,
     out: &mut Vec<u8>,
-    write: impl Fn(T, &mut Vec<u8>),
+    mut write: impl FnMut(T, &mut Vec<u8>),
 ) {
     out.push(brackets[0]);
     for (index, item) in items.into_iter().enumerate() {
