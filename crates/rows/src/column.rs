@@ -154,7 +154,7 @@ impl Column {
         match (self.field.kind, value) {
             (Kind::Struct, Value::Struct(fields)) => {
                 for (index, (name, value)) in fields.iter().enumerate() {
-                    self.push_field(name, index, |column| column.push(value))?;
+                    self.push_field(self.find_field(name, index)?, |column| column.push(value))?;
                 }
             }
             (Kind::Struct, Value::Map(fields)) => {
@@ -162,7 +162,7 @@ impl Column {
                     let Value::Text(name) = name else {
                         return Err(RowError::new(format!("{} is not the name of a field", describe(name))));
                     };
-                    self.push_field(name, index, |column| column.push(value))?;
+                    self.push_field(self.find_field(name, index)?, |column| column.push(value))?;
                 }
             }
             (Kind::List, Value::List(items)) => {
@@ -197,23 +197,24 @@ impl Column {
         self.close()
     }
 
-    /// Gives a field of the open struct its value. Rows mostly have their fields in the schema's order, so `guess` is the
-    /// index that is tried first. Returns the index.
+    /// The index of a struct's field. Rows mostly have their fields in the schema's order, so `guess` is tried first.
+    pub(crate) fn find_field(&self, name: &str, guess: usize) -> Result<usize, RowError> {
+        let mut indexes = (guess..self.children.len()).chain(0..guess.min(self.children.len()));
+        indexes
+            .find(|index| self.children[*index].field.name() == name)
+            .ok_or_else(|| unknown_field().in_field(name))
+    }
+
+    /// Gives a field of the open struct its value.
     #[inline]
     pub(crate) fn push_field(
         &mut self,
-        name: &str,
-        guess: usize,
+        index: usize,
         push: impl FnOnce(&mut Self) -> Result<(), RowError>,
-    ) -> Result<usize, RowError> {
-        let len = self.len();
-        let mut indexes = (guess..self.children.len()).chain(0..guess.min(self.children.len()));
-        let pushed = match indexes.find(|index| self.children[*index].field.name() == name) {
-            None => Err(unknown_field()),
-            Some(index) if self.children[index].len() > len => Err(repeated_field()),
-            Some(index) => push(&mut self.children[index]).map(|()| index),
-        };
-        pushed.map_err(|error| error.in_field(name))
+    ) -> Result<(), RowError> {
+        let (len, child) = (self.len(), &mut self.children[index]);
+        let pushed = if child.len() > len { Err(repeated_field()) } else { push(child) };
+        pushed.map_err(|error| error.in_field(child.field.name()))
     }
 
     /// Adds an entry to the open map.

@@ -101,6 +101,8 @@ pub(crate) struct Field {
     pub kind: Kind,
     /// The fields of a struct, the element of a list, or the key and the value of a map.
     pub children: Vec<Arc<Field>>,
+    /// Its name as JSON mostly has it, in quotes and with the colon, so that the parser need only compare.
+    pub json_name: String,
     /// Its name in data files and partition values.
     pub physical_name: String,
     /// Parquet's field id, which goes before the name.
@@ -112,7 +114,8 @@ pub(crate) struct Field {
 impl Field {
     fn new(name: &str, kind: Kind, is_nullable: bool, children: Vec<Arc<Field>>) -> Self {
         let arrow = Arc::new(arrow_schema::Field::new(name, arrow::data_type(kind, &children), is_nullable));
-        Self { arrow, kind, children, physical_name: name.to_owned(), id: None, metadata: Map::new() }
+        let (json_name, physical_name) = (format!("{}:", Json::from(name)), name.to_owned());
+        Self { arrow, kind, children, json_name, physical_name, id: None, metadata: Map::new() }
     }
 
     pub(crate) fn name(&self) -> &str {

@@ -140,9 +140,13 @@ impl<'a> Parser<'a> {
         let mut next_field = 0;
         match column.field.kind {
             Kind::Struct => self.items(b'}', |parser| {
-                let name = parser.name()?;
-                next_field = column.push_field(&name, next_field, |field| parser.value(field))? + 1;
-                Ok(())
+                parser.peek();
+                let index = match column.children.get(next_field) {
+                    Some(next) if parser.take_text(&next.field.json_name) => next_field,
+                    _ => column.find_field(&parser.name()?, next_field)?,
+                };
+                next_field = index + 1;
+                column.push_field(index, |field| parser.value(field))
             })?,
             Kind::Map => self.items(b'}', |parser| {
                 let key = from_key(column.children[0].field.kind, parser.name()?);
