@@ -5,6 +5,7 @@ use s3mq_queue::arrow_array::{Array, Int64Array, StringArray};
 use s3mq_queue::arrow_schema::DataType::{self, Int64, Utf8};
 
 use super::AnyError;
+use crate::tables::START_ANEW;
 
 /// The names and types of a table's columns.
 pub(crate) type Columns = &'static [(&'static str, DataType)];
@@ -19,14 +20,20 @@ pub(crate) const OF_REJECTED: Columns =
 
 /// A column of type `string`.
 pub(crate) fn strings(batch: &ReceivedBatch, name: &str) -> Result<StringArray, AnyError> {
-    column(batch, name).ok_or_else(|| format!("a table needs rows with a string in `{name}`").into())
+    column(batch, name, "string")
 }
 
 /// A column of type `long`.
 pub(crate) fn longs(batch: &ReceivedBatch, name: &str) -> Result<Int64Array, AnyError> {
-    column(batch, name).ok_or_else(|| format!("a table needs rows with a long in `{name}`").into())
+    column(batch, name, "long")
 }
 
-fn column<T: Array + Clone + 'static>(batch: &ReceivedBatch, name: &str) -> Option<T> {
-    batch.part(0..batch.len()).record_batch()?.column_by_name(name)?.as_any().downcast_ref().cloned()
+fn column<T: Array + Clone + 'static>(batch: &ReceivedBatch, name: &str, kind: &str) -> Result<T, AnyError> {
+    let rows = batch.part(0..batch.len()).record_batch().ok_or_else(|| {
+        format!(
+            "a table has bytes instead of rows, like those of this example's earlier versions; {START_ANEW}"
+        )
+    })?;
+    let column = rows.column_by_name(name).and_then(|column| column.as_any().downcast_ref().cloned());
+    column.ok_or_else(|| format!("a table has no column `{name}` of type {kind}; {START_ANEW}").into())
 }

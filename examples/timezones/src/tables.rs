@@ -21,6 +21,9 @@ pub(crate) const REJECTED: &str = "rejected";
 /// The transaction identifiers of a source's table: the number of its events, and when the next one is due.
 pub(crate) const PRODUCER_TXNS: [&str; 2] = ["timezones/events", "timezones/next-due-ns"];
 
+/// What to do about tables that can't be continued. With new tables, the old output would be emptied.
+pub(crate) const START_ANEW: &str = "give a new --lake-path and --output";
+
 /// Variables that name the store. They override those of the environment.
 pub(crate) type Variables = Vec<(&'static str, String)>;
 
@@ -87,10 +90,7 @@ pub(crate) async fn resume(
     let is_beyond = consumer.first_version() > consumer.latest().map_or(0, |latest| latest + 1);
     if is_beyond || (saved.is_some() && saved != number_of(table)) {
         let place = table.describe();
-        return Err(format!(
-            "{place} isn't the table that was read so far; give a new --lake-path and --output"
-        )
-        .into());
+        return Err(format!("{place} isn't the table that was read so far; {START_ANEW}").into());
     }
     Ok(consumer)
 }
@@ -118,8 +118,14 @@ impl<const N: usize> TransactionalTable<N> {
     ) -> Result<Self, AnyError> {
         let fields = Vec::from_iter(columns.iter().map(|(name, kind)| Field::new(*name, kind.clone(), true)));
         let schema = Schema::from_arrow(&arrow_schema::Schema::new(fields))?;
-        let mut producer =
-            TransactionalProducer::open_with_schema(table, ProducerOptions::default(), &schema, None).await?;
+        let opening =
+            TransactionalProducer::open_with_schema(table, ProducerOptions::default(), &schema, None);
+        let mut producer = match opening.await {
+            Err(error @ QueueError::Unsupported { .. }) => {
+                return Err(format!("{error}; {START_ANEW}").into());
+            }
+            opened => opened?,
+        };
         let last = producer.last_txns(names).await?;
         // Each commit sets all of them.
         let txns = last.iter().all(Option::is_some).then(|| last.map(Option::unwrap_or_default));
@@ -166,14 +172,40 @@ mod tests {
     use crate::columns::OF_UTC;
     use clap::Parser;
 
-    #[tokio::test(flavor = "multi_thread")]
-    async fn positions_without_a_table_are_adopted_and_those_of_another_table_refused() {
+    async fn serve() -> (s3mq_server::Server, Args, Tables) {
         let server = s3mq_server::Server::start(s3mq_server::Config::in_memory("s3mq")).await.unwrap();
         let keys = server.credentials();
         let config =
             Config::of_server(&server.endpoint(), "s3mq", &keys.access_key, &keys.secret_key).unwrap();
         let args = Args::parse_from(["timezones"]);
         let tables = Tables { store: Store::connect(config).await.unwrap(), path: args.lake_path.clone() };
+        (server, args, tables)
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_table_of_bytes_is_refused_with_what_to_do_and_its_output_stays() {
+        let (_server, _, tables) = serve().await;
+        let table = tables.table(UTC).unwrap();
+        let mut producer = s3mq_queue::Producer::open(&table, ProducerOptions::default()).await.unwrap();
+        let mut batch = Batch::default();
+        batch.push(br#"{"timestamp":1,"message":"paris 0"}"#);
+        producer.append(batch).await.unwrap();
+        producer.finish().await.unwrap();
+        let (output, events) =
+            (tempfile::NamedTempFile::new().unwrap(), "timestamp,message,time,diff\n1,paris 0,1,1\n");
+        std::fs::write(&output, events).unwrap();
+
+        let read = crate::reader::prepare(&table, output.path()).await.unwrap_err();
+        let written = TransactionalTable::open(&table, OF_UTC, ["position"]).await.unwrap_err();
+        for error in [read, written].map(|error| error.to_string()) {
+            assert!(error.contains("bytes") && error.ends_with(START_ANEW), "{error}");
+        }
+        assert_eq!(std::fs::read_to_string(&output).unwrap(), events);
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn positions_without_a_table_are_adopted_and_those_of_another_table_refused() {
+        let (_server, args, tables) = serve().await;
         let open = async |name| {
             TransactionalTable::open(&tables.table(name).unwrap(), OF_UTC, ["position"]).await.unwrap()
         };
