@@ -104,7 +104,9 @@ impl RoleArgs {
         match task {
             Task::Preload(_) => Err(Failure::usage("only a Delta table can be preloaded")),
             Task::Producer(args) => {
-                process.produce(&ProducerArgs { commit, group_commit: defaults(), ..args }, topic).await
+                // Rows go as their JSON.
+                let args = ProducerArgs { commit, group_commit: defaults(), rows: None, ..args };
+                process.produce(&args, topic).await
             }
             Task::Consumer(args) => process.consume(&ConsumerArgs { commit, ..args }, name, topic).await,
         }

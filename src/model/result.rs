@@ -150,8 +150,8 @@ pub(crate) struct RunInfo {
     pub(crate) compression_ratio: Option<f64>,
     /// The file with the messages; `None` if s3mq generated them.
     pub(crate) payload_file: Option<PayloadFile>,
-    /// The table that had that file's records as rows; `None` if they were bytes. Kafka gets their JSON all the same, and
-    /// `message_bytes` is its size.
+    /// The table that had that file's records as rows; `None` if they were bytes, as on Kafka. `message_bytes` is the
+    /// size of their JSON.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) rows: Option<RowTable>,
     /// The share of a data file's bytes that zstd leaves, by that file's first records or the ratio; `None` if it is unknown.

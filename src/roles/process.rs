@@ -12,7 +12,7 @@ use crate::model::events::Event;
 use crate::output::console::{Progress, say_json, warn};
 use crate::system::machine::watch_pauses;
 use crate::system::signals;
-use crate::transport::{Sender, Topic};
+use crate::transport::Topic;
 use s3mq_clock::Anchor;
 
 /// How long a role may take to end in order once it was asked to stop: to commit the messages that were handed over, and to
@@ -37,7 +37,7 @@ impl Process {
         // A bench warns once itself, and its producers are quiet.
         if let Some(warning) = args
             .message
-            .repetition_warning(settings.records.as_deref(), args.rows.is_some() && T::Sender::TAKES_ROWS)
+            .repetition_warning(settings.records.as_deref(), args.rows.is_some())
             .filter(|_| !self.quiet)
         {
             warn(&warning);

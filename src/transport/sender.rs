@@ -17,9 +17,6 @@ pub(crate) trait Sender: Send {
     /// Whether it gathers messages into batches by itself, and so takes each as soon as it is due.
     const LINGERS: bool = false;
 
-    /// Whether it takes batches of rows. Otherwise it gets their JSON.
-    const TAKES_ROWS: bool = false;
-
     fn health(&self) -> &dyn Health;
 
     /// How many batches are far enough for the next one to be cut. Until then, that one grows.

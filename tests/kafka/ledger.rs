@@ -138,7 +138,9 @@ fn nothing_is_lost_in_any_shape_of_a_bench() {
         let schema =
             r#"{"type":"struct","fields":[{"name":"id","type":"long","nullable":true,"metadata":{}}]}"#;
         std::fs::write(bench.path("schema"), schema).unwrap();
-        let consumer = &bench.run().exits(0).result(500)["result"]["consumer"];
+        let result = bench.run().exits(0).result(500);
+        let consumer = &result["result"]["consumer"];
+        assert_eq!(result["run"].get("rows"), None, "{flags}");
         assert_eq!(account(consumer), [received, 0, 0, 0], "{flags}");
         assert_eq!(consumer["latency"]["count"], received, "{flags}");
     });

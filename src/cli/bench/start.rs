@@ -192,7 +192,8 @@ impl SetupArgs {
         let RunArgs { warmup_seconds, measured_seconds, .. } = config.info.run;
         let run = self.run.clone().validated(TransportKind::Kafka).map_err(Failure::usage)?;
         let run = RunArgs { warmup_seconds, measured_seconds, ..run };
-        let mut info = RunInfo { run, store: cluster.describe(), ..config.info };
+        // Rows go as their JSON.
+        let mut info = RunInfo { run, store: cluster.describe(), rows: None, ..config.info };
         (info.store_model, info.faults, info.delays) = Default::default();
         let (kafka, transport) = cluster.open(&info, config.output.keep_data).await?;
         Ok(Side { config: Config { info: RunInfo { kafka: Some(kafka), ..info }, ..config }, transport })

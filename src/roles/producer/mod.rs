@@ -92,7 +92,7 @@ impl Settings {
         })
     }
 
-    fn pacer<S: Sender>(
+    fn pacer(
         &self,
         start_ns: u64,
         stop: CancellationToken,
@@ -110,9 +110,7 @@ impl Settings {
             max_batch_bytes: self.max_batch_bytes,
             timeline: Timeline::new(&self.anchor, start_ns, self.interval, ended),
             content: match (&self.records, &self.rows) {
-                (Some(records), Some(table)) if S::TAKES_ROWS => {
-                    Content::Rows(records.clone(), table.clone())
-                }
+                (Some(records), Some(table)) => Content::Rows(records.clone(), table.clone()),
                 (Some(records), _) => Content::Records(records.clone()),
                 (None, _) => Content::Stamped(Payload::with_ratio(
                     self.message_size,
@@ -161,7 +159,7 @@ pub(crate) async fn produce<S: Sender>(
     let (cut, mut batches) = mpsc::channel(1);
     let (intervals, mut ended) = mpsc::unbounded_channel();
     let start_ns = start_ns.unwrap_or_else(s3mq_clock::monotonic_ns);
-    let pacer = config.pacer::<S>(start_ns, stop.clone(), cut, sender.backpressure(), intervals);
+    let pacer = config.pacer(start_ns, stop.clone(), cut, sender.backpressure(), intervals);
     let pacer = spawn_blocking(move || if S::LINGERS { pacer.run_eagerly() } else { pacer.run() });
 
     let mut commits = Commits { report, all: Latencies::default(), of_interval: Latencies::default() };

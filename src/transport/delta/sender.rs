@@ -59,8 +59,6 @@ impl TableSender {
 impl Sender for TableSender {
     type Error = QueueError;
 
-    const TAKES_ROWS: bool = true;
-
     fn health(&self) -> &dyn Health {
         &self.link
     }
