@@ -53,8 +53,9 @@ impl Deployment {
         let together = Self { is_group: true, ..self.clone() };
         let commits = together.steady_files_and_commits(rate)[1].min(traffic.entries.objects);
         let mut least = self.least_traffic(traffic.messages, traffic.files, commits);
-        let Loads { commits, finding_commits, subscriptions, .. } = &mut least.loads;
-        (commits.gets, commits.lists, *subscriptions, least.entry_reads[0]) = Default::default();
+        let Loads { uploads, commits, finding_commits, subscriptions, .. } = &mut least.loads;
+        (uploads.gets, commits.gets, commits.lists, *subscriptions, least.entry_reads[0]) =
+            Default::default();
         // One poll a second where commits are rarer, unless consumers poll less often.
         let polls = self.all_followers().min(self.idle_polls());
         finding_commits.gets = finding_commits.gets.max(polls);
@@ -124,7 +125,8 @@ impl Deployment {
     }
 
     fn file_bytes(&self) -> [f64; 2] {
-        if self.is_group { GROUP_FILE_BYTES } else { FILE_BYTES }
+        let [live, removed] = if self.is_group { GROUP_FILE_BYTES } else { FILE_BYTES };
+        [live + self.statistics_bytes(), removed]
     }
 
     /// The size of one checkpoint of each table, together.
@@ -178,7 +180,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::model::tests::info_of;
+    use crate::model::tests::{info_of, rows_of};
     use s3mq_clock::Anchor;
     use s3mq_queue::storage::{Config, Store};
     use s3mq_queue::{Lake, PreloadOptions, maintain, preload};
@@ -216,6 +218,15 @@ mod tests {
         assert!((19.0..22.0).contains(&((gib("") - entries) / last)), "{}", gib(""));
         let hourly = 168.0 * 2.0 * 7.0 * 86_400.0 * (FILE_BYTES[0] + FILE_BYTES[1]) / GIGABYTE;
         assert!((gib("--retention 7d") - entries * 168.0 / 730.0 - hourly).abs() < 1e-6);
+    }
+
+    #[test]
+    fn each_checkpoint_has_the_statistics_of_rows() {
+        let bytes = Deployment::new(&info_of("--retention 1d"));
+        let rows = Deployment { rows: Some(rows_of("id", false)), ..bytes.clone() };
+        let traffic = Traffic { files: Stored { bytes: 0.0, objects: 1.0 }, ..Traffic::default() };
+        let more = rows.checkpoints(&traffic).bytes - bytes.checkpoints(&traffic).bytes;
+        assert_eq!(more, 24.0 * 86_400.0 * 500.0);
     }
 
     #[tokio::test(flavor = "multi_thread")]

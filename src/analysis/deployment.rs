@@ -14,14 +14,14 @@ use crate::model::cost::{Load, Prices};
 use crate::model::result::{RunInfo, StepReport};
 use crate::model::store::StoreKind;
 use crate::model::units::{Rate, Seconds};
-use crate::model::workload::{Arrival, MAX_BATCH_BYTES, MAX_BATCH_MESSAGES, PartitionBy};
+use crate::model::workload::{Arrival, MAX_BATCH_BYTES, MAX_BATCH_MESSAGES, PartitionBy, RowsInfo};
 use s3mq_queue::{
     ConsumerOptions, DataCompression, IDLE_LIST_INTERVAL, SubscriptionOptions, SubscriptionType,
 };
 
-/// About what a data file has besides its messages.
+/// About what a data file has besides its messages, unless they are rows.
 const FOOTER_BYTES: f64 = 305.0;
-/// About the size of a log entry with one data file, of which half is for that file.
+/// About the size of a log entry with one data file, of which half is for that file. Statistics of rows add to that.
 pub(super) const ENTRY_BYTES: f64 = 800.0;
 /// In a day, a last commit interval that is cut short has no weight.
 const DAY_SECONDS: f64 = 86_400.0;
@@ -44,6 +44,7 @@ pub(crate) struct Deployment {
     /// Whether the producers get the messages in turn. Otherwise each has its own keys.
     pub(super) takes_turns: bool,
     pub(super) messages_a_full_file: f64,
+    pub(super) rows: Option<RowsInfo>,
     /// On all tables.
     pub(super) producers: u16,
     pub(super) tables: u16,
@@ -70,12 +71,13 @@ pub(crate) struct Deployment {
 
 impl Deployment {
     pub(crate) fn new(info: &RunInfo) -> Self {
-        let (run, messages) = (&info.run, (MAX_BATCH_BYTES as f64 / info.mean_message_bytes()).floor());
+        let (run, messages) = (&info.run, (MAX_BATCH_BYTES as f64 / info.mean_bytes_in_batch()).floor());
         let subscribed = run.subscription.subscribed(ConsumerOptions::default());
         Self {
             arrival: run.arrival.arrival,
             takes_turns: run.keys.partition_by == PartitionBy::RoundRobin,
             messages_a_full_file: messages.clamp(1.0, MAX_BATCH_MESSAGES as f64),
+            rows: info.rows.clone(),
             producers: run.processes.producers,
             tables: run.processes.tables,
             is_group: run.group_commit.is_on(),
@@ -107,6 +109,11 @@ impl Deployment {
     /// The rate that storage and cost go by. No topic's average is above its peak, so a lower rate is billed as it is.
     pub(super) fn billed_rate(&self, rate: Rate) -> Rate {
         self.average_rate.map_or(rate, |average| average.min(rate))
+    }
+
+    /// What the statistics of a data file add to its log entry, and to each checkpoint.
+    pub(super) fn statistics_bytes(&self) -> f64 {
+        self.rows.as_ref().map_or(0.0, |rows| rows.statistics_bytes as f64)
     }
 
     /// The producers of a table besides any one of them.
@@ -181,12 +188,16 @@ impl Deployment {
 
     /// The least traffic for so many messages, data files and commits a second: no poll misses, and no commit loses a race.
     pub(super) fn least_traffic(&self, messages: f64, files: Stored, commits: f64) -> Traffic {
-        let entries = Stored { bytes: (files.objects + commits) * ENTRY_BYTES / 2.0, objects: commits };
+        let bytes = (files.objects + commits) * ENTRY_BYTES / 2.0 + files.objects * self.statistics_bytes();
+        let entries = Stored { bytes, objects: commits };
+        // The producer that commits for all reads the statistics of the others' rows from their files.
+        let reads_footers = self.is_group && self.rows.is_some();
+        let footer_reads = if reads_footers { (files.objects - commits).max(0.0) } else { 0.0 };
         let none = Load::default();
         // Each producer reads the entries that the others of its table commit.
         let entry_reads = [commits * self.other_producers(), commits * self.followers()];
         let loads = Loads {
-            uploads: Load { puts: files.objects, bytes_sent: files.bytes, ..none },
+            uploads: Load { puts: files.objects, gets: footer_reads, bytes_sent: files.bytes, ..none },
             commits: Load {
                 puts: commits,
                 gets: entry_reads[0],
@@ -217,10 +228,11 @@ impl Deployment {
 
     /// The least traffic at `rate`, with messages that take as much room in a data file as those of `sample`.
     pub(super) fn least_traffic_at(&self, rate: Rate, sample: &Traffic) -> Traffic {
+        let footer_bytes = self.rows.as_ref().map_or(FOOTER_BYTES, |rows| rows.footer_bytes as f64);
         let message_bytes =
-            (sample.files.bytes - sample.files.objects * FOOTER_BYTES).max(0.0) / sample.messages.max(1e-9);
+            (sample.files.bytes - sample.files.objects * footer_bytes).max(0.0) / sample.messages.max(1e-9);
         let [objects, commits] = self.steady_files_and_commits(rate);
-        let files = Stored { bytes: objects * FOOTER_BYTES + rate.per_second() * message_bytes, objects };
+        let files = Stored { bytes: objects * footer_bytes + rate.per_second() * message_bytes, objects };
         self.least_traffic(rate.per_second(), files, commits)
     }
 }

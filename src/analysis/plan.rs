@@ -13,7 +13,7 @@ use crate::model::config::{CommitInterval, OutputArgs};
 use crate::model::cost::{Load, Prices};
 use crate::model::result::RunInfo;
 use crate::model::units::{Rate, Seconds};
-use crate::model::workload::{Payload, Records, RowTable};
+use crate::model::workload::{Payload, Records};
 use s3mq_queue::{Batch, DataCompression};
 
 /// The plan of a bench.
@@ -262,8 +262,8 @@ fn file_bytes(info: &RunInfo, records: Option<&Records>, rate: Rate, messages: u
     );
     let keys = info.run.keys.keys(info.run.arrival.seed);
     let start_us = s3mq_clock::wall_us();
-    let mut batch =
-        info.rows.as_ref().map_or_else(|| Batch::with_capacity(messages as usize, 0), RowTable::batch);
+    let table = info.rows.as_ref().map(|rows| &rows.table);
+    let mut batch = table.map_or_else(|| Batch::with_capacity(messages as usize, 0), |table| table.batch());
     let mut handed_over = 0;
     for number in 0..messages {
         let due_us = start_us + rate.due_us(number * producers);
@@ -273,7 +273,7 @@ fn file_bytes(info: &RunInfo, records: Option<&Records>, rate: Rate, messages: u
             batch.handed_over_at(due_us);
             batch.sealed_at(due_us);
         }
-        match (records, &info.rows) {
+        match (records, table) {
             (None, _) => batch.push_with(|values| payload.write(due_us, values)),
             (Some(records), Some(table)) => {
                 let key = keys.map(|keys| keys.key_at(number));

@@ -11,7 +11,6 @@ use crate::model::config::{MAX_UNTIL_DECIDED, defaults};
 use crate::model::kafka::STICKY_MS;
 use crate::model::result::RunInfo;
 use crate::model::store::comparable_header;
-use crate::model::workload::RowTable;
 
 /// What an older result doesn't record. It has placeholders there, which are neither shown nor compared.
 #[derive(Clone, Debug, Default)]
@@ -55,8 +54,8 @@ impl Settings {
         }
         let mut all = BTreeMap::new();
         let mut info = serde_json::to_value(&self.info).unwrap_or_default();
-        if let Some(RowTable { schema, .. }) = &self.info.rows {
-            // A schema is too long to show.
+        if let Some(schema) = self.info.rows.as_ref().map(|rows| &rows.table.schema) {
+            // A schema is too long to show, and the sizes follow from it and the messages.
             let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(schema.to_json()) as u32;
             info["rows"] = format!("{} columns (schema {hash:08x})", schema.arrow().fields().len()).into();
         }

@@ -10,6 +10,7 @@ mod groups;
 mod interruption;
 mod pauses;
 mod plans;
+mod rows;
 mod savings;
 mod services;
 mod stalls;

@@ -50,7 +50,7 @@ pub(super) fn localize(
     // Later, an error would name the copy.
     let records = Records::read(copy.path(), args.payload_format, MAX_MESSAGE_BYTES)
         .map_err(|error| cannot_use(FLAG, file, &error))?;
-    rows.map_or(Ok(()), |table| table.check(&records)).map_err(|error| cannot_use(FLAG, file, &error))?;
+    rows.map(|table| table.check(&records)).transpose().map_err(|error| cannot_use(FLAG, file, &error))?;
     *file = copy.path().to_owned();
     Ok(Some(copy))
 }

@@ -22,7 +22,7 @@ use crate::model::kafka::{KafkaInfo, KafkaLimits};
 use crate::model::lease::LostLease;
 use crate::model::store::{StoreKind, StoreTraits};
 use crate::model::units::{Rate, Seconds};
-use crate::model::workload::{MAX_BATCH_BYTES, PayloadFormat, RowTable};
+use crate::model::workload::{MAX_BATCH_BYTES, PayloadFormat, RowsInfo};
 use crate::system::machine::{Machine, MachineLoad};
 
 /// The version of the results that this build writes. Added fields don't change it.
@@ -153,7 +153,7 @@ pub(crate) struct RunInfo {
     /// The table that had that file's records as rows; `None` if they were bytes, as on Kafka. `message_bytes` is the
     /// size of their JSON.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) rows: Option<RowTable>,
+    pub(crate) rows: Option<RowsInfo>,
     /// The share of a data file's bytes that zstd leaves, by that file's first records or the ratio; `None` if it is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) zstd_share: Option<f64>,
@@ -276,7 +276,7 @@ impl RunInfo {
     pub(crate) fn full_file_ms(&self, rate: Rate) -> Option<f64> {
         let CommitInterval::Ms(interval_ms) = self.run.commit.autocommit_duration_ms else { return None };
         let bytes_a_second =
-            rate.per_second() * self.mean_message_bytes() / f64::from(self.run.processes.producers);
+            rate.per_second() * self.mean_bytes_in_batch() / f64::from(self.run.processes.producers);
         let ms = MAX_BATCH_BYTES as f64 / bytes_a_second * 1e3;
         (ms < interval_ms as f64).then_some(ms)
     }
@@ -291,7 +291,12 @@ impl RunInfo {
         self.run.keys.keys(self.run.arrival.seed).map_or(0.0, |keys| keys.mean_bytes())
     }
 
-    /// Mean size of a message without its key, in bytes.
+    /// What a message counts towards a full data file in the mean, in bytes.
+    pub(crate) fn mean_bytes_in_batch(&self) -> f64 {
+        self.rows.as_ref().map_or(self.mean_message_bytes(), |rows| rows.mean_bytes)
+    }
+
+    /// Mean size of a message without its key, in bytes. For a row, it is that of its JSON.
     pub(crate) fn mean_message_bytes(&self) -> f64 {
         self.payload_file.as_ref().map_or(self.message.bytes() as f64, |file| file.mean_bytes)
     }

@@ -152,7 +152,7 @@ impl Role {
                 payload_file: self.paths.payload.clone(),
                 payload_format: info.payload_file.as_ref().map(|file| file.format).unwrap_or_default(),
             },
-            rows: info.rows.clone(),
+            rows: info.rows.as_ref().map(|rows| rows.table.clone()),
         }
     }
 

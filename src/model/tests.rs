@@ -6,6 +6,7 @@ use super::config::{CompressibilityArgs, MessageArgs, PollArgs, PollPolicy, RunA
 use super::cost::Prices;
 use super::result::{Deadlines, ResultFile, RunInfo};
 use super::units::Seconds;
+use super::workload::{RowTable, RowsInfo};
 use crate::system::machine::Machine;
 
 /// The description of a run with these options.
@@ -63,6 +64,13 @@ pub(crate) fn info_of(flags: &str) -> RunInfo {
         broker_usd_per_month: None,
         machine: Machine::this(),
     }
+}
+
+/// Rows with a long of this name.
+pub(crate) fn rows_of(column: &str, has_keys: bool) -> RowsInfo {
+    let schema = serde_json::json!({ "type": "struct", "fields": [{ "name": column, "type": "long" }] });
+    let table = RowTable::new(&schema.to_string(), has_keys).unwrap();
+    RowsInfo { table, mean_bytes: 16.0, footer_bytes: 1_000, statistics_bytes: 500 }
 }
 
 #[test]

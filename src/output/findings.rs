@@ -127,8 +127,12 @@ pub(super) fn made_with(study: &ResultSet) -> Vec<String> {
             names if names.len() > 1 => format!(" in each of {}", names.join(" and ")),
             _ => String::new(),
         };
+        let messages = match run.rows {
+            Some(_) => format!("rows of {} bytes as JSON", run.message.bytes()),
+            None => format!("messages of {} bytes", run.message.bytes()),
+        };
         format!(
-            "{name}: {}{}; messages of {} bytes, producers: {}, consumers: {}{subscriptions}{commits}; begun {}, s3mq {}",
+            "{name}: {}{}; {messages}, producers: {}, consumers: {}{subscriptions}{commits}; begun {}, s3mq {}",
             run.store,
             sweep
                 .first()
@@ -137,7 +141,6 @@ pub(super) fn made_with(study: &ResultSet) -> Vec<String> {
                 .as_ref()
                 .map(|server| format!(" ({server})"))
                 .unwrap_or_default(),
-            run.message.bytes(),
             run.run.processes.producers,
             run.run.processes.consumers,
             if run.begun.is_empty() { UNKNOWN } else { &run.begun },

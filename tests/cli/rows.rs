@@ -58,8 +58,15 @@ fn a_bench_accounts_for_each_row() {
 #[test]
 fn results_say_that_rows_were_sent() {
     let rows = with_orders(s3mq(&format!("{BENCH} {EARLY} --output-dir rows")));
-    let recorded = json!({ "schema": schema(&[("due_us", json!("long"))]), "key": null });
-    assert_eq!(rows.exits(0).json("rows/300.json")["run"]["rows"], recorded);
+    let result = rows.exits(0).json("rows/300.json");
+    let recorded = &result["run"]["rows"];
+    assert_eq!(
+        [&recorded["schema"], &recorded["key"]],
+        [&schema(&[("due_us", json!("long"))]), &Value::Null]
+    );
+    // Two longs and a string's offset, and Oslo in one of three rows.
+    assert_eq!(recorded["mean_bytes"], 64.0 / 3.0);
+    assert_eq!(result["result"]["producer"]["data_bytes"], 6_400);
     rows.check(rows.stderr.contains("with --schema, that compresses better"), "three records repeat");
     let beside = |arguments: &str| s3mq(arguments).in_directory_of(&rows).run();
     let report = beside("report rows --markdown");

@@ -1,12 +1,17 @@
 //! What is planned is what a bench then counts.
 
-use super::tables::Bench;
-use crate::analysis::plan::Plan;
+use super::tables::{Bench, Finished};
+use crate::analysis::plan::{Plan, RatePlan};
 use crate::model::config::defaults;
+use crate::model::workload::Records;
 
 fn check(rate: u32, flags: &str) {
-    let bench = Bench::at(rate, flags);
-    let plan = Plan::new(&bench.info, None, &[bench.rate], 1, &defaults(), true).unwrap().rates.remove(0);
+    check_bench(&Bench::at(rate, flags), None, flags);
+}
+
+/// Returns the plan, and the result that agrees with it.
+pub(super) fn check_bench(bench: &Bench, records: Option<&Records>, flags: &str) -> (RatePlan, Finished) {
+    let plan = Plan::new(&bench.info, records, &[bench.rate], 1, &defaults(), true).unwrap().rates.remove(0);
     let finished = bench.run();
     let sum = |names: &[&str]| names.iter().map(|name| finished.summary[name].as_u64().unwrap()).sum::<u64>();
     for (name, planned, counted) in [
@@ -15,12 +20,17 @@ fn check(rate: u32, flags: &str) {
     ] {
         assert!((planned as f64 / counted - 1.0).abs() <= 0.05, "{flags}: {counted} {name}, {plan:?}");
     }
+    // The summary has only the consumers' GETs.
+    let of_producers = finished.result["producer"]["requests"].as_array().unwrap();
+    let footer_gets = of_producers.iter().find(|row| row["purpose"] == "data_get");
+    let footer_gets = footer_gets.map_or(0, |row| row["attempts"].as_u64().unwrap());
     for (name, [least, most], counted) in [
-        ("GETs", plan.gets, sum(&["commit_gets_hit", "commit_gets_miss", "data_gets"])),
+        ("GETs", plan.gets, sum(&["commit_gets_hit", "commit_gets_miss", "data_gets"]) + footer_gets),
         ("LISTs", plan.lists, sum(&["lists"])),
     ] {
         assert!((least..=most).contains(&counted), "{flags}: {counted} {name}, {plan:?}");
     }
+    (plan, finished)
 }
 
 #[test]

@@ -26,7 +26,7 @@ use crate::model::fleet::FleetArgs;
 use crate::model::result::{Deadlines, PayloadFile, RunInfo, TransportKind};
 use crate::model::store::{StoreKind, StoreTraits};
 use crate::model::units::Seconds;
-use crate::model::workload::{Payload, Records, RowTable};
+use crate::model::workload::{Payload, Records, RowTable, RowsInfo};
 use crate::output::console::warn;
 use crate::system::machine::Machine;
 use s3mq_queue::storage::{self, UploadSettings};
@@ -116,6 +116,14 @@ pub(in crate::cli) struct Setup {
     pub(super) prices: PriceFile,
 }
 
+/// What results say of the user's own messages; nothing if there are none.
+#[derive(Default)]
+struct OwnMessages {
+    payload_file: Option<PayloadFile>,
+    rows: Option<RowsInfo>,
+    zstd_share: Option<f64>,
+}
+
 impl SetupArgs {
     /// Validates the options, and reads the files that they name.
     pub(in crate::cli) fn read(mut self) -> Result<Setup, Failure> {
@@ -128,8 +136,8 @@ impl SetupArgs {
         let run = self.run.clone().validated(first).map_err(Failure::usage)?;
         let poll = self.poll.policy(&run.commit).map_err(Failure::usage)?;
         self.message.size().map_err(Failure::usage)?;
-        let rows = self.read_schema(first)?;
-        let (payload_file, zstd_share) = self.read_payload_file(rows.as_ref())?.unzip();
+        let table = self.read_schema(first)?;
+        let OwnMessages { payload_file, rows, zstd_share } = self.read_payload_file(table.as_ref())?;
         let compression_ratio = self.compressibility.compression_ratio;
         let generated_share =
             compression_ratio.map(|ratio| Payload::compressed_share(self.message.bytes(), ratio));
@@ -160,7 +168,7 @@ impl SetupArgs {
             compression_ratio,
             payload_file,
             rows,
-            zstd_share: zstd_share.flatten().or(generated_share),
+            zstd_share: zstd_share.or(generated_share),
             poll: self.poll.clone(),
             poll_interval_ms: poll.interval().as_secs_f64() * 1e3,
             notifications: self.poll.poll == PollPolicy::Auto,
@@ -192,23 +200,19 @@ impl SetupArgs {
         Ok(Some(table))
     }
 
-    /// The description of the file with the user's own messages and their [`Records::zstd_share`], if there is one. Sets
-    /// the message size to their mean size.
-    fn read_payload_file(
-        &mut self,
-        rows: Option<&RowTable>,
-    ) -> Result<Option<(PayloadFile, Option<f64>)>, Failure> {
+    /// Reads the file with the user's own messages, if there is one, and sets the message size to their mean size.
+    fn read_payload_file(&mut self, table: Option<&RowTable>) -> Result<OwnMessages, Failure> {
         let Some(file) = self.payload_file.payload_file.clone() else {
             self.message.repetition_warning(None, false).inspect(|warning| warn(warning));
-            return Ok(None);
+            return Ok(OwnMessages::default());
         };
         let copy = stored_payload::copy_of(&file, &self.storage)?;
         let source = copy.map_or_else(|| Rereadable::new(&file, Records::MAX_FILE_BYTES), Ok);
         let source = source.map_err(|error| given_file::cannot_use("--payload-file", &file, &error))?;
         self.payload_source = Some(Arc::new(source));
-        let Some(records) = self.records()? else { return Ok(None) };
-        let fits = rows.map_or(Ok(()), |table| table.check(&records));
-        fits.map_err(|error| given_file::cannot_use("--payload-file", &file, &error))?;
+        let Some(records) = self.records()? else { return Ok(OwnMessages::default()) };
+        let rows = table.map(|table| table.check(&records)).transpose();
+        let rows = rows.map_err(|error| given_file::cannot_use("--payload-file", &file, &error))?;
         let as_rows = rows.is_some() && self.transport.has_delta();
         if let Some(warning) = self.message.repetition_warning(Some(&records), as_rows) {
             warn(&warning);
@@ -216,10 +220,8 @@ impl SetupArgs {
         let mean_bytes = records.mean_bytes();
         self.message.message_size = Some(mean_bytes.round() as usize);
         let format = self.payload_file.payload_format;
-        Ok(Some((
-            PayloadFile { file, format, records: records.count(), mean_bytes },
-            records.zstd_share(rows),
-        )))
+        let payload_file = Some(PayloadFile { file, format, records: records.count(), mean_bytes });
+        Ok(OwnMessages { payload_file, rows, zstd_share: records.zstd_share(table) })
     }
 
     /// The user's own messages, if there are any.

@@ -15,7 +15,7 @@ pub use keys::{KeyDistribution, Keys, PartitionBy};
 pub(crate) use payload::MAX_COMPRESSION_RATIO;
 pub use payload::{Padding, Payload, STAMP_BYTES};
 pub use records::{PayloadFormat, Records};
-pub(crate) use rows::RowTable;
+pub(crate) use rows::{RowTable, RowsInfo};
 pub(crate) use stamp::UNSTAMPED_PRODUCER;
 pub use stamp::due_us;
 

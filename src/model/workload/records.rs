@@ -62,7 +62,12 @@ impl Records {
         let count = self.starts.iter().position(|&start| start >= SAMPLE_BYTES)?;
         let file_bytes = |compression| {
             let mut batch = rows.map_or_else(Batch::default, RowTable::batch);
-            (0..count as u64).try_for_each(|number| batch.try_push(self.message_at(number))).ok()?;
+            for number in 0..count as u64 {
+                match rows {
+                    Some(table) => batch.try_push(&table.sample(self, number)).ok()?,
+                    None => batch.push(self.message_at(number)),
+                }
+            }
             batch.file_bytes(DataFormat { encoding: DataEncoding::Plain, compression }).ok()
         };
         Some(file_bytes(DataCompression::Zstd)? as f64 / file_bytes(DataCompression::None)? as f64)

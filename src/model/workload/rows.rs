@@ -7,8 +7,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 use serde_json::{Value, json};
 
 use super::Records;
-use s3mq_queue::rows::RowError;
-use s3mq_queue::{Batch, Schema};
+use s3mq_queue::rows::{RowBuilder, RowError, Stats};
+use s3mq_queue::{Batch, DataFormat, Schema};
 
 const DUE_US: &str = "due_us";
 const KEY: &str = "key";
@@ -24,6 +24,19 @@ pub(crate) struct RowTable {
     pub(crate) schema: Schema,
     /// The column with the keys; `None` if messages have none.
     pub(crate) key: Option<String>,
+}
+
+/// The rows of a run, with the sizes that its files and its bill depend on.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct RowsInfo {
+    #[serde(flatten)]
+    pub(crate) table: RowTable,
+    /// The mean size of a row in memory, in bytes. Data files get full by it, and `data_bytes` counts it.
+    pub(crate) mean_bytes: f64,
+    /// About what a data file has besides its rows, in bytes.
+    pub(crate) footer_bytes: u64,
+    /// About the size of a data file's statistics in the log and in each checkpoint, in bytes.
+    pub(crate) statistics_bytes: u64,
 }
 
 impl RowTable {
@@ -57,15 +70,27 @@ impl RowTable {
         Batch::with_schema(&self.schema)
     }
 
-    /// Checks that each record can be [pushed](Self::push).
-    pub(crate) fn check(&self, records: &Records) -> Result<(), String> {
-        let mut batch = self.batch();
-        (0..records.count() as u64).try_for_each(|number| {
-            if batch.bytes() > 1 << 20 {
-                batch = self.batch();
+    /// Checks that each record can be [pushed](Self::push), and measures the rows.
+    pub(crate) fn check(&self, records: &Records) -> Result<RowsInfo, String> {
+        const BATCH_BYTES: usize = 1 << 20;
+        let (mut rows, mut statistics, mut bytes) =
+            (RowBuilder::new(&self.schema), Stats::new(&self.schema), 0);
+        for number in 1..=records.count() {
+            rows.push_json(&self.sample(records, number as u64 - 1))
+                .map_err(|error| format!("record {number} doesn't fit --schema: {error}"))?;
+            if rows.bytes() > BATCH_BYTES || number == records.count() {
+                bytes += rows.bytes();
+                statistics.add(&rows.finish());
             }
-            self.push(&mut batch, records.message_at(number), 0, self.key.as_ref().map(|_| 1))
-                .map_err(|error| format!("record {} doesn't fit --schema: {error}", number + 1))
+        }
+        let mut first = self.batch();
+        first.try_push(&self.sample(records, 0)).map_err(|error| error.to_string())?;
+        let first_bytes = first.bytes() as u64;
+        Ok(RowsInfo {
+            table: self.clone(),
+            mean_bytes: bytes as f64 / records.count() as f64,
+            footer_bytes: first.file_bytes(DataFormat::default())?.saturating_sub(first_bytes),
+            statistics_bytes: statistics.to_json().len() as u64,
         })
     }
 
@@ -77,20 +102,31 @@ impl RowTable {
         due_us: i64,
         key: Option<u32>,
     ) -> Result<(), RowError> {
-        let Some(fields) = record.trim_ascii_end().strip_suffix(b"}") else {
-            // It is no object, and the parser says so.
-            return batch.try_push(record);
-        };
-        let mut row = Vec::with_capacity(record.len() + 64);
-        row.extend_from_slice(fields);
-        let comma = if fields.trim_ascii_end().ends_with(b"{") { "" } else { "," };
-        // Writing to a `Vec` can't fail.
-        let _ = match key {
-            None => write!(row, r#"{comma}"{DUE_US}":{due_us}}}"#),
-            Some(key) => write!(row, r#"{comma}"{DUE_US}":{due_us},"{KEY}":"{key}"}}"#),
-        };
-        batch.try_push(&row)
+        batch.try_push(&row(record, due_us, key))
     }
+
+    /// The JSON of a row much like the one that a bench makes of message `number`.
+    pub(super) fn sample(&self, records: &Records, number: u64) -> Vec<u8> {
+        const START_US: i64 = 1_800_000_000_000_000;
+        row(records.message_at(number), START_US + 100 * number as i64, self.key.as_ref().map(|_| 1))
+    }
+}
+
+/// A record's JSON object with the fields that a bench adds.
+fn row(record: &[u8], due_us: i64, key: Option<u32>) -> Vec<u8> {
+    let Some(fields) = record.trim_ascii_end().strip_suffix(b"}") else {
+        // It is no object, and the parser will say so.
+        return record.to_vec();
+    };
+    let mut row = Vec::with_capacity(record.len() + 64);
+    row.extend_from_slice(fields);
+    let comma = if fields.trim_ascii_end().ends_with(b"{") { "" } else { "," };
+    // Writing to a `Vec` can't fail.
+    let _ = match key {
+        None => write!(row, r#"{comma}"{DUE_US}":{due_us}}}"#),
+        Some(key) => write!(row, r#"{comma}"{DUE_US}":{due_us},"{KEY}":"{key}"}}"#),
+    };
+    row
 }
 
 fn as_value(schema: &Schema) -> serde_json::Result<Value> {

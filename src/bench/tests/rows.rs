@@ -1,0 +1,92 @@
+//! The files, requests and bill of rows are those that a plan and an answer calculate.
+
+use serde_json::{Value, json};
+use tempfile::NamedTempFile;
+
+use super::plans::check_bench;
+use super::tables::Bench;
+use crate::analysis::plan::Plan;
+use crate::model::config::defaults;
+use crate::model::result::PayloadFile;
+use crate::model::workload::{PayloadFormat, Records, RowTable};
+
+/// A payload file for a table of a string and eight longs.
+struct Orders {
+    file: NamedTempFile,
+    records: Records,
+}
+
+impl Orders {
+    /// Each has `blanks` of white space that its row lacks.
+    fn new(count: usize, blanks: usize) -> Self {
+        let order = |number: usize| {
+            let amounts =
+                String::from_iter((0..8).map(|index| format!(r#","amount_{index}":{}"#, number + index)));
+            format!("{{{}\"note\":\"order {number:04}\"{amounts}}}\n", " ".repeat(blanks))
+        };
+        let file = NamedTempFile::new().unwrap();
+        std::fs::write(&file, String::from_iter((0..count).map(order))).unwrap();
+        Self { records: Records::read(file.path(), PayloadFormat::Lines, 8 << 20).unwrap(), file }
+    }
+
+    fn bench(&self, rate: u32, flags: &str) -> Bench {
+        let amounts = (0..8).map(|index| json!({ "name": format!("amount_{index}"), "type": "long" }));
+        let fields: Value = amounts.chain([json!({ "name": "note", "type": "string" })]).collect();
+        let table = RowTable::new(&json!({ "type": "struct", "fields": fields }).to_string(), false).unwrap();
+        let (Self { file, records }, mut bench) = (self, Bench::at(rate, flags));
+        bench.info.payload_file = Some(PayloadFile {
+            file: file.path().into(),
+            format: PayloadFormat::Lines,
+            records: records.count(),
+            mean_bytes: records.mean_bytes(),
+        });
+        (bench.info.rows, bench.payload_path) =
+            (Some(table.check(records).unwrap()), Some(file.path().into()));
+        bench
+    }
+}
+
+#[track_caller]
+fn is_near(calculated: f64, counted: f64, tolerance: f64) {
+    assert!((calculated / counted - 1.0).abs() <= tolerance, "calculated {calculated}, counted {counted}");
+}
+
+#[test]
+fn files_get_full_by_the_size_of_rows_and_not_of_their_json() {
+    let orders = Orders::new(4, 3_000_000);
+    let bench = orders.bench(4, "--seconds-to-stream 2");
+    check_bench(&bench, Some(&orders.records), "12 MB of JSON a second");
+    assert_eq!(bench.info.full_file_ms(bench.rate), None);
+}
+
+#[test]
+fn a_plan_knows_of_statistics() {
+    let (orders, flags) = (Orders::new(100, 0), "--producers 4 --group-commit --seconds-to-stream 10");
+    let (plan, finished) =
+        check_bench(&orders.bench(100, flags).in_long_steps(), Some(&orders.records), flags);
+    // The leader reads those of three files for each commit.
+    finished.has("/loads/uploads/gets", 2.9..=3.1);
+    is_near(plan.bill[0].parts.data, finished.number("/bill/parts/data"), 0.01);
+    let sent = finished.number("/loads/uploads/bytes_sent") + finished.number("/loads/commits/bytes_sent");
+    is_near(plan.per_second[0].bytes_sent, sent, 0.05);
+}
+
+#[test]
+fn footers_do_not_shrink_at_the_average_rate() {
+    let orders = Orders::new(100, 0);
+    let mut peak = orders.bench(100, "--seconds-to-stream 8").in_long_steps();
+    peak.info.average_rate = "5".parse().ok();
+    let average = orders.bench(5, "--seconds-to-stream 8").in_long_steps();
+    let [calculated, counted] = [peak, average].map(|bench| bench.run().number("/bill/floor/storage"));
+    is_near(calculated, counted, 0.1);
+}
+
+#[test]
+fn kafka_is_estimated_from_the_json() {
+    let orders = Orders::new(100, 1_000);
+    let bench = orders.bench(100, "--seconds-to-stream 2").in_long_steps();
+    let plan = Plan::new(&bench.info, Some(&orders.records), &[bench.rate], 1, &defaults(), true).unwrap();
+    let planned = json!(plan.rates[0].kafka);
+    is_near(planned["ingress_bytes_per_second"].as_f64().unwrap(), 100.0 * orders.records.mean_bytes(), 1e-9);
+    bench.run().says(&crate::analysis::dollars(plan.rates[0].kafka.usd_per_month()));
+}
