@@ -77,7 +77,7 @@ impl RunContext {
                 Some(kafka) => codec(kafka).and_then(|codec| {
                     info.message.compression_warning(&format!("Kafka's compression.type={codec}"), records)
                 }),
-                None => info.message.data_file_warning(records, info.rows.is_some()),
+                None => info.message.data_file_warning(records),
             },
             retention_seconds: info.run.retention.retention.map(|kept| kept.as_f64()),
             deployment: Deployment::new(info),

@@ -9,11 +9,11 @@ use std::time::Duration;
 use super::Stored;
 use super::traffic::Traffic;
 use crate::model::bill::Loads;
-use crate::model::config::{CommitInterval, PollPolicy};
+use crate::model::config::{CommitInterval, PollPolicy, compresses_too_well};
 use crate::model::cost::{Load, Prices};
 use crate::model::result::{RunInfo, StepReport};
 use crate::model::store::StoreKind;
-use crate::model::units::{Rate, Seconds};
+use crate::model::units::{Rate, Seconds, grouped};
 use crate::model::workload::{Arrival, MAX_BATCH_BYTES, MAX_BATCH_MESSAGES, PartitionBy, RowsInfo};
 use s3mq_queue::{
     ConsumerOptions, DataCompression, IDLE_LIST_INTERVAL, SubscriptionOptions, SubscriptionType,
@@ -45,6 +45,8 @@ pub(crate) struct Deployment {
     pub(super) takes_turns: bool,
     pub(super) messages_a_full_file: f64,
     pub(super) rows: Option<RowsInfo>,
+    /// How many records the payload file has.
+    pub(super) records: Option<usize>,
     /// On all tables.
     pub(super) producers: u16,
     pub(super) tables: u16,
@@ -78,6 +80,7 @@ impl Deployment {
             takes_turns: run.keys.partition_by == PartitionBy::RoundRobin,
             messages_a_full_file: messages.clamp(1.0, MAX_BATCH_MESSAGES as f64),
             rows: info.rows.clone(),
+            records: info.payload_file.as_ref().map(|file| file.records),
             producers: run.processes.producers,
             tables: run.processes.tables,
             is_group: run.group_commit.is_on(),
@@ -186,6 +189,22 @@ impl Deployment {
         self.files_and_commits(rate.per_second() * DAY_SECONDS, DAY_SECONDS).map(|count| count / DAY_SECONDS)
     }
 
+    /// A warning if a data file may have a row more than once at `rate`. Its columns' dictionaries then hold it only once.
+    pub(crate) fn repeated_rows(&self, rate: Rate) -> Option<String> {
+        let records = self.rows.as_ref().and(self.records)?;
+        let rows_a_file = (rate.per_second() / self.steady_files_and_commits(rate)[0]).round() as u64;
+        // Producers take turns, so each may get only its share of the records.
+        let needed = rows_a_file * u64::from(self.producers);
+        (rows_a_file > 1 && (records as u64) < needed).then(|| {
+            let advice = format!("at least {} different records", grouped(needed));
+            compresses_too_well(
+                &format!("--payload-file repeats after record {records}"),
+                "--schema",
+                &advice,
+            )
+        })
+    }
+
     /// The least traffic for so many messages, data files and commits a second: no poll misses, and no commit loses a race.
     pub(super) fn least_traffic(&self, messages: f64, files: Stored, commits: f64) -> Traffic {
         let bytes = (files.objects + commits) * ENTRY_BYTES / 2.0 + files.objects * self.statistics_bytes();
@@ -252,7 +271,7 @@ fn mean_up_to(mean: f64, most: f64) -> f64 {
 mod tests {
     use super::*;
     use crate::analysis::fixtures::nothing_measured;
-    use crate::model::tests::info_of;
+    use crate::model::tests::{info_of, rows_of};
 
     impl Default for Deployment {
         fn default() -> Self {
@@ -267,6 +286,25 @@ mod tests {
             let deployment = Deployment::new(&info_of(&format!("{flags} {shared_by}")));
             let [files, _] = deployment.steady_files_and_commits("4.5".parse().unwrap());
             assert!((files - expected).abs() < 0.005, "{files}");
+        }
+    }
+
+    #[test]
+    fn rows_repeat_if_a_data_file_spans_more_of_them_than_there_are() {
+        for (rate, flags, needed) in [
+            ("5000", "", None),
+            ("10000", "", Some("10,000")),
+            ("10000", "--producers 4", Some("10,000")),
+            ("10000", "--autocommit-duration-ms 100", None),
+            ("2097152", "", Some("524,288")),
+        ] {
+            let info = RunInfo { rows: Some(rows_of("id", false)), ..info_of(flags) };
+            let rows = Deployment { records: Some(5_000), ..Deployment::new(&info) };
+            let warning = rows.repeated_rows(rate.parse().unwrap());
+            let advice =
+                warning.as_deref().and_then(|warning| warning.split_once("at least ")?.1.split(' ').next());
+            assert_eq!(advice, needed, "{rate}, {flags}");
+            assert_eq!(Deployment { rows: None, ..rows }.repeated_rows(rate.parse().unwrap()), None);
         }
     }
 

@@ -90,6 +90,7 @@ pub(super) fn plan(args: Args) -> Result<Exit, Failure> {
     let (records, is_embedded) = (setup.args.records()?, setup.args.is_embedded());
     let plan = Plan::new(&setup.info, records.as_ref(), &rates, args.repeat, &setup.args.output, is_embedded);
     let plan = plan.map_err(Failure::usage)?;
+    setup.warn_of_repeated_rows(&rates);
     if setup.args.output.json {
         console::keep_stdout_for_json();
         plan.rates.iter().for_each(console::say_json);

@@ -35,10 +35,8 @@ impl Process {
         watch_pauses();
         let settings = producer::Settings::new(args, self.anchor.clone())?;
         // A bench warns once itself, and its producers are quiet.
-        if let Some(warning) = args
-            .message
-            .repetition_warning(settings.records.as_deref(), args.rows.is_some())
-            .filter(|_| !self.quiet)
+        if let Some(warning) =
+            args.message.repetition_warning(settings.records.as_deref()).filter(|_| !self.quiet)
         {
             warn(&warning);
         }

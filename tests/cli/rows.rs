@@ -67,7 +67,7 @@ fn results_say_that_rows_were_sent() {
     // Two longs and a string's offset, and Oslo in one of three rows.
     assert_eq!(recorded["mean_bytes"], 64.0 / 3.0);
     assert_eq!(result["result"]["producer"]["data_bytes"], 6_400);
-    rows.check(rows.stderr.contains("with --schema, that compresses better"), "three records repeat");
+    rows.check(rows.stderr.contains("give at least 300 different records"), "three records repeat");
     let beside = |arguments: &str| s3mq(arguments).in_directory_of(&rows).run();
     let report = beside("report rows --markdown");
     report.exits(0).check(report.stdout.contains("rows of orders"), "what was sent");

@@ -95,11 +95,12 @@ pub(super) fn cost_caveats(step: &StepReport, context: &RunContext) -> Vec<Kind>
                 .then(|| Kind::OtherPace(average.grouped())),
         }
     });
+    let repeated_rows = deployment.paced_like(step).repeated_rows(step.rate);
     let assumptions = context.kafka_estimate(step).map(|_| Kind::Assumptions(context.topic.assumptions()));
     [
         average,
         kms.map(dollars).map(Kind::Kms),
-        context.compression_warning.clone().map(Kind::CompressesTooWell),
+        repeated_rows.or(context.compression_warning.clone()).map(Kind::CompressesTooWell),
         assumptions,
     ]
     .into_iter()

@@ -8,6 +8,7 @@ use clap::Args as ClapArgs;
 
 use super::embedded::InjectedBehavior;
 use super::prices::PriceArgs;
+use crate::analysis::Deployment;
 use crate::bench::now;
 use crate::cli::faults::FaultArgs;
 use crate::cli::schema::SchemaArgs;
@@ -25,7 +26,7 @@ use crate::model::cost::PriceFile;
 use crate::model::fleet::FleetArgs;
 use crate::model::result::{Deadlines, PayloadFile, RunInfo, TransportKind};
 use crate::model::store::{StoreKind, StoreTraits};
-use crate::model::units::Seconds;
+use crate::model::units::{Rate, Seconds};
 use crate::model::workload::{Payload, Records, RowTable, RowsInfo};
 use crate::output::console::warn;
 use crate::system::machine::Machine;
@@ -203,7 +204,7 @@ impl SetupArgs {
     /// Reads the file with the user's own messages, if there is one, and sets the message size to their mean size.
     fn read_payload_file(&mut self, table: Option<&RowTable>) -> Result<OwnMessages, Failure> {
         let Some(file) = self.payload_file.payload_file.clone() else {
-            self.message.repetition_warning(None, false).inspect(|warning| warn(warning));
+            self.message.repetition_warning(None).inspect(|warning| warn(warning));
             return Ok(OwnMessages::default());
         };
         let copy = stored_payload::copy_of(&file, &self.storage)?;
@@ -213,8 +214,7 @@ impl SetupArgs {
         let Some(records) = self.records()? else { return Ok(OwnMessages::default()) };
         let rows = table.map(|table| table.check(&records)).transpose();
         let rows = rows.map_err(|error| given_file::cannot_use("--payload-file", &file, &error))?;
-        let as_rows = rows.is_some() && self.transport.has_delta();
-        if let Some(warning) = self.message.repetition_warning(Some(&records), as_rows) {
+        if let Some(warning) = self.message.repetition_warning(Some(&records)) {
             warn(&warning);
         }
         let mean_bytes = records.mean_bytes();
@@ -261,6 +261,14 @@ pub(super) fn traits_of(store: &storage::Config) -> StoreTraits {
 }
 
 impl Setup {
+    /// Warns if the highest of these rates needs more different rows than the payload file has.
+    pub(super) fn warn_of_repeated_rows(&self, rates: &[Rate]) {
+        let highest = rates.iter().max().filter(|_| self.args.transport.has_delta());
+        highest
+            .and_then(|&rate| Deployment::new(&self.info).repeated_rows(rate))
+            .inspect(|warning| warn(warning));
+    }
+
     /// Prices a plan as a bench would be, as far as the options and variables name the store.
     pub(super) fn price_without_requests(&mut self) -> Result<(), Failure> {
         let bucket = self.args.fleet.run.as_ref().and_then(|run| run.bucket.as_deref());

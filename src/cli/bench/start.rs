@@ -31,6 +31,7 @@ use s3mq_server::Server;
 impl Setup {
     /// Fails if the embedded store would not have enough memory for `rates`.
     pub(in crate::cli) async fn start(self, rates: &[Rate]) -> Result<Session, Failure> {
+        self.warn_of_repeated_rows(rates);
         let Self { args, info, injected, prices } = self;
         let (cluster, remote) = (args.transport.cluster()?, args.remote_store(rates)?);
         let output_dir = &args.output.output_dir;

@@ -47,18 +47,16 @@ impl MessageArgs {
     }
 
     /// A warning if data files would be smaller than with real traffic. `records` are those of the payload file.
-    pub(crate) fn repetition_warning(&self, records: Option<&Records>, as_rows: bool) -> Option<String> {
-        self.data_file_warning(records.map(|records| (records.count(), records.mean_bytes())), as_rows)
+    pub(crate) fn repetition_warning(&self, records: Option<&Records>) -> Option<String> {
+        self.data_file_warning(records.map(|records| (records.count(), records.mean_bytes())))
     }
 
     /// The same from the number of these records and their mean size.
-    pub(crate) fn data_file_warning(&self, records: Option<(usize, f64)>, as_rows: bool) -> Option<String> {
+    pub(crate) fn data_file_warning(&self, records: Option<(usize, f64)>) -> Option<String> {
         // Prefixes are shared only with the previous message.
         let is_repeated =
             records.is_some_and(|(count, _)| count == 1) && self.data_encoding != DataEncoding::Plain;
         match self.data_compression {
-            // Each column has a dictionary.
-            DataCompression::None if as_rows => self.compression_warning("--schema", records),
             DataCompression::None if is_repeated => {
                 self.compression_warning("--data-encoding", records.map(|_| (1, 0.0)))
             }
@@ -82,9 +80,7 @@ impl MessageArgs {
             }
             _ => return None,
         };
-        Some(format!(
-            "{what}: with {by}, that compresses better than real traffic, so bytes and cost come out too low; give {advice}"
-        ))
+        Some(compresses_too_well(&what, by, advice))
     }
 
     /// The size of a message in bytes; `None` if it consists of the stamp alone. Returns an error if messages of this size
@@ -102,6 +98,13 @@ impl MessageArgs {
     pub fn bytes(&self) -> usize {
         self.message_size.unwrap_or(STAMP_BYTES)
     }
+}
+
+/// The warning that a setting, `by`, makes too much of `what`.
+pub(crate) fn compresses_too_well(what: &str, by: &str, advice: &str) -> String {
+    format!(
+        "{what}: with {by}, that compresses better than real traffic, so bytes and cost come out too low; give {advice}"
+    )
 }
 
 fn message_bytes<S: Serializer>(size: &Option<usize>, serializer: S) -> Result<S::Ok, S::Error> {
@@ -169,11 +172,7 @@ mod tests {
             ("--message-size 1000 --data-encoding prefix", false),
             ("--data-compression lz4", false),
         ] {
-            assert_eq!(
-                info_of(flags).message.repetition_warning(None, false).is_some(),
-                is_warned,
-                "{flags}"
-            );
+            assert_eq!(info_of(flags).message.repetition_warning(None).is_some(), is_warned, "{flags}");
         }
     }
 }

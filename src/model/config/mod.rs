@@ -26,7 +26,7 @@ use s3mq_queue::storage::Prefix;
 use s3mq_queue::{OptionalColumn, ProducerOptions, RetentionOptions};
 
 pub(crate) use consumer::{ConsumerArgs, ConsumerFiles};
-pub(crate) use message::CompressibilityArgs;
+pub(crate) use message::{CompressibilityArgs, compresses_too_well};
 pub use message::{MessageArgs, PayloadFileArgs};
 pub use poll::{PollArgs, PollPolicy};
 pub(crate) use producer::{GRACE, ProducerArgs, RateArg};
