@@ -5,12 +5,16 @@ use std::time::Duration;
 
 use crate::model::config::{CommitInterval, PollPolicy, value_name};
 use crate::model::result::RunInfo;
+use crate::model::workload::RowsInfo;
 use s3mq_queue::{
     ConsumerOptions, DataCompression, DataEncoding, ProducerOptions, RetentionOptions, SubscriptionOptions,
 };
 
 /// A path in the bucket that the environment names.
 const TABLE: &str = "orders";
+/// The files that the programs for rows read.
+const SCHEMA: &str = "schema.json";
+const ROW: &str = "row.json";
 
 /// The same program for a shell, in Python and in Rust. It names the commit interval, and otherwise what isn't the default.
 #[derive(Clone, Debug)]
@@ -20,7 +24,26 @@ pub(crate) struct Production {
     rust: String,
     /// Whether the commands lack a flag for one of the options.
     needs_library: bool,
-    has_rows: bool,
+    message: Message,
+}
+
+/// What the programs send.
+#[derive(Clone, Debug)]
+enum Message {
+    Bytes { has_key: bool },
+    Row { key_column: Option<String> },
+}
+
+impl Message {
+    fn new(info: &RunInfo) -> Self {
+        let has_key = info.run.keys.keys.is_some();
+        let Some(RowsInfo { table, .. }) = &info.rows else { return Self::Bytes { has_key } };
+        // The bench's own key column isn't in the user's schema. A plain name needs no quoting in any of the languages.
+        let is_plain = |name: &&str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+        let mut keys =
+            table.given_columns().filter(is_plain).filter(|name| table.schema.check_key(name).is_ok());
+        Self::Row { key_column: has_key.then(|| keys.next().unwrap_or("COLUMN").to_owned()) }
+    }
 }
 
 impl Production {
@@ -28,7 +51,8 @@ impl Production {
         let subscribed =
             info.run.subscription.each().filter_map(|one| one.subscribed(ConsumerOptions::default()));
         let subscriptions = Vec::from_iter(subscribed.map(|one| (one.name.to_string(), one.options)));
-        let [python, rust] = programs(info, &subscriptions);
+        let message = Message::new(info);
+        let [python, rust] = programs(info, &message, &subscriptions);
         let lacks_flags =
             |(_, options): &(_, _)| subscription_options(options).len() > timing_flags(options).len();
         let needs_library = subscriptions.iter().any(lacks_flags)
@@ -36,21 +60,20 @@ impl Production {
             || !info.notifications
             || info.message.data_encoding != DataEncoding::Plain
             || info.run.checkpoint.checkpoint_interval != ProducerOptions::default().checkpoint_interval;
-        Self {
-            shell: commands(info, &subscriptions),
-            python,
-            rust,
-            needs_library,
-            has_rows: info.rows.is_some(),
-        }
+        Self { shell: commands(info, &message, &subscriptions), python, rust, needs_library, message }
     }
 
     /// How to use the programs.
     pub(crate) fn introduction(&self) -> String {
         let lacks =
             if self.needs_library { " Only Python and Rust have all of this run's options." } else { "" };
-        let rows =
-            if self.has_rows { " For rows, give the producer your schema, and send JSON." } else { "" };
+        let rows = match &self.message {
+            Message::Bytes { .. } => String::new(),
+            Message::Row { key_column } => {
+                let key = if key_column.is_some() { ", and choose the key column" } else { "" };
+                format!(" First save your schema as {SCHEMA} and one row as {ROW}{key}.")
+            }
+        };
         format!(
             "With the options of this run, each program sends a message to the table {TABLE} in the bucket of your store's \
              variables, and receives it. With --follow, s3mq receive waits for more.{lacks}{rows}"
@@ -63,16 +86,24 @@ impl Production {
     }
 }
 
-fn commands(info: &RunInfo, subscriptions: &[(String, SubscriptionOptions)]) -> String {
+fn commands(info: &RunInfo, message: &Message, subscriptions: &[(String, SubscriptionOptions)]) -> String {
     let run = &info.run;
     let table = format!("--lake-path {TABLE}{}", if info.hedging { "" } else { " --no-hedging" });
-    let (message, keys) =
-        if has_keys(info) { (r"ann\tpaid", r" --key-delimiter '\t'") } else { ("paid", "") };
+    let (input, flags) = match message {
+        Message::Bytes { has_key: false } => (r"printf 'paid\n'".to_owned(), String::new()),
+        Message::Bytes { has_key: true } => {
+            (r"printf 'ann\tpaid\n'".to_owned(), r" --key-delimiter '\t'".to_owned())
+        }
+        Message::Row { key_column } => {
+            let key = key_column.as_ref().map(|column| format!(" --key {column}")).unwrap_or_default();
+            (format!("cat {ROW}"), format!(" --schema {SCHEMA}{key}"))
+        }
+    };
     let interval = match run.commit.autocommit_duration_ms {
         CommitInterval::Ms(ms) => format!("{ms}ms"),
         CommitInterval::Auto => "auto".to_owned(),
     };
-    let mut send = format!(r"printf '{message}\n' | s3mq send {table} --commit-interval {interval}{keys}");
+    let mut send = format!("{input} | s3mq send {table} --commit-interval {interval}{flags}");
     if run.group_commit.is_on() {
         send += " --group-commit";
     }
@@ -93,17 +124,22 @@ fn commands(info: &RunInfo, subscriptions: &[(String, SubscriptionOptions)]) -> 
     lines.join("\n")
 }
 
-fn programs(info: &RunInfo, subscriptions: &[(String, SubscriptionOptions)]) -> Code {
+fn programs(info: &RunInfo, message: &Message, subscriptions: &[(String, SubscriptionOptions)]) -> Code {
     let off = [(info.hedging, "hedging"), (info.notifications, "notifications")];
     let off = off.iter().filter(|(is_on, _)| !is_on).map(|(_, name)| option(name, "False", "false"));
     let queue = call(["s3mq.Queue", "Queue::builder"], Some(TABLE), off);
-    let producer = call(["queue.producer"; 2], None, producer_options(info));
-    let send = match has_keys(info) {
-        true => [r#"send(b"paid", key="ann")"#, r#"send_keyed("ann", "paid")"#],
-        false => [r#"send(b"paid")"#, r#"send("paid")"#],
+    let producer = call(["queue.producer"; 2], None, producer_options(info, message));
+    let send = match message {
+        Message::Bytes { has_key: true } => {
+            [r#"send(b"paid", key="ann")"#, r#"send_keyed("ann", "paid")"#].map(str::to_owned)
+        }
+        Message::Bytes { has_key: false } => [r#"send(b"paid")"#, r#"send("paid")"#].map(str::to_owned),
+        Message::Row { .. } => content_of(ROW).map(|content| format!("send({content})")),
     };
+    let is_row = matches!(message, Message::Row { .. });
+    let (import, field) = if is_row { ("from pathlib import Path\n\n", "row") } else { ("", "data") };
     let mut python = format!(
-        "import s3mq\n\nqueue = {}\nwith {} as producer:\n    producer.{}",
+        "{import}import s3mq\n\nqueue = {}\nwith {} as producer:\n    producer.{}",
         queue[0], producer[0], send[0]
     );
     let mut rust = vec![
@@ -122,7 +158,7 @@ fn programs(info: &RunInfo, subscriptions: &[(String, SubscriptionOptions)]) -> 
         let options = [kind, poll.clone()].into_iter().chain(subscription_options(options));
         let [in_python, in_rust] = call(["queue.subscribe", "queue.subscription"], Some(name), options);
         python += &format!(
-            "\nwith {in_python} as subscription:\n    message = next(subscription)\n    print(message.data)\n    message.ack()"
+            "\nwith {in_python} as subscription:\n    message = next(subscription)\n    print(message.{field})\n    message.ack()"
         );
         rust.push(format!("let mut subscription = {in_rust}.open().await?;"));
         let receive = [
@@ -135,27 +171,25 @@ fn programs(info: &RunInfo, subscriptions: &[(String, SubscriptionOptions)]) -> 
     }
     if subscriptions.is_empty() {
         let [in_python, in_rust] = call(["queue.consumer"; 2], None, [poll]);
-        python += &format!("\nwith {in_python} as consumer:\n    print(next(consumer).data)");
+        python += &format!("\nwith {in_python} as consumer:\n    print(next(consumer).{field})");
         rust.push(format!("let mut consumer = {in_rust}.open().await?;"));
         rust.push(r#"println!("{}", String::from_utf8_lossy(consumer.receive().await?.data()));"#.to_owned());
     }
-    [python, rust_main(&rust.join("\n    "))]
+    [python, rust_main(&rust.join("\n    "), is_row)]
 }
 
 /// A program with these statements, which imports what they name.
-fn rust_main(statements: &str) -> String {
-    let is_used = |name: &&str| *name == "Error" || statements.contains(&format!("{name}::"));
-    let names =
-        ["DataCompression", "DataEncoding", "Error", "Queue", "SubscriptionType"].into_iter().filter(is_used);
+fn rust_main(statements: &str, reads_files: bool) -> String {
+    let error = if reads_files { "Box<dyn std::error::Error>" } else { "Error" };
+    let is_used = |name: &&str| *name == error || statements.contains(&format!("{name}::"));
+    let names = ["DataCompression", "DataEncoding", "Error", "Queue", "Schema", "SubscriptionType"]
+        .into_iter()
+        .filter(is_used);
     format!(
-        "use std::time::Duration;\n\nuse s3mq_queue::{{{}}};\n\n#[tokio::main]\nasync fn main() -> Result<(), Error> {{\n    \
+        "use std::time::Duration;\n\nuse s3mq_queue::{{{}}};\n\n#[tokio::main]\nasync fn main() -> Result<(), {error}> {{\n    \
          {statements}\n    Ok(())\n}}",
         Vec::from_iter(names).join(", ")
     )
-}
-
-fn has_keys(info: &RunInfo) -> bool {
-    info.run.keys.keys.is_some()
 }
 
 /// The same in Python and in Rust.
@@ -167,6 +201,10 @@ fn call([python, rust]: [&str; 2], name: Option<&str>, options: impl IntoIterato
     let name = name.map(|name| format!("{name:?}"));
     let arguments = Vec::from_iter(name.iter().cloned().chain(keywords)).join(", ");
     [format!("{python}({arguments})"), format!("{rust}({}){methods}", name.unwrap_or_default())]
+}
+
+fn content_of(file: &str) -> Code {
+    [format!("Path({file:?}).read_bytes()"), format!("std::fs::read({file:?})?")]
 }
 
 fn option(name: &str, python: impl Display, rust: impl Display) -> Code {
@@ -183,7 +221,7 @@ fn time(name: &str, time: Duration) -> Code {
     option(name, time.as_micros() as f64 / 1e6, format!("Duration::{rust}"))
 }
 
-fn producer_options(info: &RunInfo) -> Vec<Code> {
+fn producer_options(info: &RunInfo, message: &Message) -> Vec<Code> {
     let run = &info.run;
     let (compression, encoding) = (info.message.data_compression, info.message.data_encoding);
     let checkpoints = run.checkpoint.checkpoint_interval;
@@ -191,10 +229,20 @@ fn producer_options(info: &RunInfo) -> Vec<Code> {
         CommitInterval::Ms(ms) => Duration::from_millis(ms),
         CommitInterval::Auto => Duration::ZERO,
     };
+    let (schema, key) = match message {
+        Message::Bytes { has_key } => (None, has_key.then(|| option("keys", "True", "true"))),
+        Message::Row { key_column } => {
+            let [python, rust] = content_of(SCHEMA);
+            let key =
+                key_column.as_ref().map(|column| option("key", format!("{column:?}"), format!("{column:?}")));
+            (Some(option("schema", python, format!("Schema::from_json({rust})?"))), key)
+        }
+    };
     let options = [
         Some(time("commit_interval", interval)),
         run.group_commit.is_on().then(|| option("group_commit", "True", "true")),
-        has_keys(info).then(|| option("keys", "True", "true")),
+        schema,
+        key,
         (compression != DataCompression::None).then(|| {
             option(
                 "compression",
@@ -243,7 +291,7 @@ fn subscription_options(options: &SubscriptionOptions) -> Vec<Code> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::tests::info_of;
+    use crate::model::tests::{info_of, rows_of};
 
     fn production(flags: &str) -> Production {
         Production::new(&info_of(flags))
@@ -303,6 +351,30 @@ mod tests {
                 ".subscription_type(SubscriptionType::KeyShared).commit_interval(Duration::from_millis(500))",
             ],
         );
+    }
+
+    #[test]
+    fn rows_are_sent_with_the_schema_and_a_key_column_of_the_user() {
+        let keyed =
+            |column| Production::new(&RunInfo { rows: Some(rows_of(column, true)), ..info_of("--keys 5") });
+        let rows = keyed("id");
+        has(&rows.introduction(), &["schema.json", "row.json", "key column"]);
+        has(&rows.shell, &["cat row.json | s3mq send ", " --schema schema.json --key id\n"]);
+        has(
+            &rows.python,
+            &[
+                r#"schema=Path("schema.json").read_bytes(), key="id")"#,
+                r#"send(Path("row.json").read_bytes())"#,
+            ],
+        );
+        has(
+            &rows.rust,
+            &[
+                "{Queue, Schema}",
+                r#".schema(Schema::from_json(std::fs::read("schema.json")?)?).key("id").open()"#,
+            ],
+        );
+        has(&keyed("$id").shell, &[" --key COLUMN\n"]);
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::harness::{EARLY, by, s3mq};
+use crate::harness::{EARLY, at_once, by, s3mq};
 use crate::store::Store;
 
 const BENCH: &str = "bench --range-start 500 --range-end 1000 --range-step 500 --seconds-to-stream 2 \
@@ -175,25 +175,38 @@ fn a_report_beside_kafka_has_one_name_for_each_side_and_no_green_for_the_dearer(
 
 #[test]
 fn the_commands_for_production_work_as_pasted() {
-    let store = Store::start();
-    let options =
-        "--keys 5 --subscription a --subscription-type key_shared --consumers 2 --data-compression zstd";
-    let bench =
-        s3mq(&format!("bench --rate 100 --duration 1 --commit-interval 200ms --quiet {EARLY} {options}"))
-            .run();
-    let markdown = s3mq("report --markdown").in_directory_of(bench.exits(0)).run();
-    let commands = markdown
-        .exits(0)
-        .stdout
-        .lines()
-        .filter(|line| line.starts_with("    ") && line.contains("--lake-path"));
-    let commands = Vec::from_iter(commands.map(str::trim));
-    let page = bench.read("benchmark-results/report.html");
-    bench.check(page.contains(&commands.join("\n")), "the page has other commands");
-    let script = format!("s3mq() {{ '{}' \"$@\"; }}\n{}", env!("CARGO_BIN_EXE_s3mq"), commands.join("\n"));
-    let shell = by(&["sh", "-ec", &script], "");
-    let pasted = store.variables().fold(shell, |shell, (name, value)| shell.env(name, value)).run();
-    pasted.exits(0).check(pasted.stdout == "paid\n", "not the message without its key");
+    let row = "{\"id\":1}\n";
+    at_once(
+        [("", "paid\n"), ("--schema schema.json --payload-file row.json", row)],
+        |(messages, printed)| {
+            let store = Store::start();
+            let options = "--keys 5 --subscription a --subscription-type key_shared --consumers 2 --data-compression zstd";
+            let bench = s3mq(&format!(
+                "bench --rate 100 --duration 1 --commit-interval 200ms --quiet {EARLY} {options} {messages}"
+            ));
+            fs::write(
+                bench.path("schema.json"),
+                r#"{"type":"struct","fields":[{"name":"id","type":"long"}]}"#,
+            )
+            .unwrap();
+            fs::write(bench.path("row.json"), row).unwrap();
+            let bench = bench.run();
+            let markdown = s3mq("report --markdown").in_directory_of(bench.exits(0)).run();
+            let commands = markdown
+                .exits(0)
+                .stdout
+                .lines()
+                .filter(|line| line.starts_with("    ") && line.contains("--lake-path"));
+            let commands = Vec::from_iter(commands.map(str::trim));
+            let page = bench.read("benchmark-results/report.html");
+            bench.check(page.contains(&commands.join("\n")), "the page has other commands");
+            let script =
+                format!("s3mq() {{ '{}' \"$@\"; }}\n{}", env!("CARGO_BIN_EXE_s3mq"), commands.join("\n"));
+            let shell = by(&["sh", "-ec", &script], "").in_directory_of(&bench);
+            let pasted = store.variables().fold(shell, |shell, (name, value)| shell.env(name, value)).run();
+            pasted.exits(0).check(pasted.stdout == printed, "not the message without its key");
+        },
+    );
 }
 
 #[test]

@@ -65,6 +65,16 @@ impl RowTable {
         Ok(Self { schema, key: has_keys.then(|| KEY.to_owned()) })
     }
 
+    /// The names of the user's own columns.
+    pub(crate) fn given_columns(&self) -> impl Iterator<Item = &str> {
+        self.schema
+            .arrow()
+            .fields()
+            .iter()
+            .map(|field| field.name().as_str())
+            .take_while(|name| *name != DUE_US)
+    }
+
     /// An empty batch for its rows.
     pub(crate) fn batch(&self) -> Batch {
         Batch::with_schema(&self.schema)
