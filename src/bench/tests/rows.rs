@@ -68,7 +68,8 @@ fn a_plan_knows_of_statistics() {
     finished.has("/loads/uploads/gets", 2.9..=3.1);
     is_near(plan.bill[0].parts.data, finished.number("/bill/parts/data"), 0.01);
     let sent = finished.number("/loads/uploads/bytes_sent") + finished.number("/loads/commits/bytes_sent");
-    is_near(plan.per_second[0].bytes_sent, sent, 0.05);
+    // The rest of an entry is only estimated. Without the statistics, the plan would be a fifth short.
+    is_near(plan.per_second[0].bytes_sent, sent, 0.1);
 }
 
 #[test]
