@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
@@ -217,6 +217,84 @@ async fn a_column_that_is_added_appears_even_if_it_is_data() {
     assert_eq!(text(&next(&mut subscription).await), r#"{"customer":"c1","cents":1,"data":null}"#);
 }
 
+/// A schema whose columns have these physical names, and the `metaData` that maps them.
+fn mapped(columns: &[(&str, &str, &str)]) -> Value {
+    let field = |(id, (name, physical, kind)): (usize, &(&str, &str, &str))| {
+        let mapping = json!({ "delta.columnMapping.physicalName": physical, "delta.columnMapping.id": id });
+        json!({ "name": name, "type": kind, "nullable": true, "metadata": mapping })
+    };
+    let schema = json!({ "type": "struct", "fields": (1..).zip(columns).map(field).collect::<Vec<_>>() });
+    metadata(&schema, &[], json!({ "delta.columnMapping.mode": "name" }))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn earlier_rows_get_the_latest_schema_only_if_it_has_evolved_from_theirs() {
+    let store = &TestStore::embedded().await;
+    let (text, long, as_written) = (|| json!("string"), || json!("long"), &*order(1));
+    let of_orders = || mapped(&[("customer", "customer", "string"), ("cents", "cents", "long")]);
+    for (before, after, key, expected) in [
+        (
+            plain(&orders()),
+            plain(&fields(&[("customer", text()), ("euros", long())])),
+            "customer",
+            as_written,
+        ),
+        (
+            plain(&orders()),
+            plain(&fields(&[("customer", long()), ("cents", long())])),
+            "customer",
+            as_written,
+        ),
+        (plain(&orders()), metadata(&orders(), &["customer"], json!({})), "customer", as_written),
+        (of_orders(), mapped(&[("customer", "a", "string"), ("cents", "b", "long")]), "customer", as_written),
+        (
+            of_orders(),
+            mapped(&[("who", "customer", "string"), ("cents", "cents", "double")]),
+            "who",
+            as_written,
+        ),
+        (of_orders(), mapped(&[("who", "customer", "string")]), "who", r#"{"who":"c1"}"#),
+    ] {
+        let mut table = Foreign::new(store, before).await;
+        table.add(&orders(), [order(1)]).await;
+        table.commit(std::slice::from_ref(&after)).await;
+        let queue = queue(store, &table.lake).await;
+        // With and without the entry that has their schema.
+        for start in [StartAt::Earliest, StartAt::Version(1)] {
+            let batch = next_batch(&mut queue.consumer().start(start).key(key).open().await.unwrap()).await;
+            assert_eq!(
+                (lines(&batch), batch.keys().collect()),
+                (vec![expected], vec![Some("c1")]),
+                "{after}"
+            );
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_subscription_that_resumes_before_a_new_schema_gets_the_rows_of_each() {
+    let store = &TestStore::embedded().await;
+    let mut table = Foreign::new(store, plain(&orders())).await;
+    table.add(&orders(), [order(0), order(1)]).await;
+    let queue = queue(store, &table.lake).await;
+    let mut subscription = queue.subscription("s").open().await.unwrap();
+    next(&mut subscription).await.ack();
+    subscription.close().await.unwrap();
+
+    let other = fields(&[("note", json!("string"))]);
+    table.commit(&[plain(&other)]).await;
+    let notes = [r#"{"note":"first"}"#, r#"{"note":"last"}"#];
+    for note in notes {
+        table.add(&other, [note]).await;
+    }
+    let mut subscription = queue.subscription("s").open().await.unwrap();
+    for expected in [&order(1), notes[0], notes[1]] {
+        let message = next(&mut subscription).await;
+        assert_eq!(text(&message), expected);
+        message.ack();
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn what_cannot_be_delivered_is_named_and_not_skipped() {
     let store = &TestStore::embedded().await;
@@ -267,7 +345,7 @@ async fn each_type_of_subscription_delivers_counts_and_resumes() {
         assert_eq!(next(&mut subscription).await.key(), Some("c6"), "{kind}");
         subscription.close().await.unwrap();
     }
-    let since = StartAt::Time(SystemTime::now() - Duration::from_secs(3_600));
+    let since = StartAt::Age(Duration::from_secs(3_600));
     assert_eq!(
         lines(&next_batch(&mut queue.consumer().start(since).open().await.unwrap()).await)[0],
         order(0)

@@ -29,6 +29,7 @@ use crate::log::lake::Lake;
 use crate::table::live_files::timed_live_files;
 use crate::table::open::open;
 use crate::table::reading::Reading;
+use crate::table::replay::Replay;
 use s3mq_clock::Anchor;
 
 /// Where in the log a consumer begins.
@@ -225,15 +226,17 @@ impl Consumer {
             is_full: is_full.clone(),
             selection,
             sequences: Sequences::default(),
+            replay: None,
             coming: sender,
         };
         if let Some(opened) = &opened {
             follower.tail.read_ahead(keeping, opened.version);
             follower.tail.protocol = opened.protocol.clone();
             follower.tail.use_schema(&opened.metadata)?;
+            follower.replay = Replay::new(opened, &follower.tail.layout);
         }
         let is_at_end = follower.tail.is_at_end.subscribe();
-        let follower = JoinSet::from_iter([follower.run(snapshot)]);
+        let follower = JoinSet::from_iter([follower.run(keeping.clone(), first, snapshot)]);
         Ok(Self {
             first,
             latest,
@@ -385,13 +388,24 @@ struct Follower {
     /// What is read; `None` if this isn't for a subscription.
     selection: Option<Selection>,
     sequences: Sequences,
+    /// Set if the table had rows when it was opened.
+    replay: Option<Replay>,
     coming: mpsc::Sender<Next>,
 }
 
 type Sent = Result<(), mpsc::error::SendError<Next>>;
 
 impl Follower {
-    async fn run(mut self, snapshot: Option<(u64, History)>) {
+    /// `keeping` has the entries that were read to open the table.
+    async fn run(mut self, keeping: Lake, first: Position, snapshot: Option<(u64, History)>) {
+        // The first entry of a log has its schema.
+        if let Some(replay) = self.replay.as_mut().filter(|_| first != Position::of_version(0))
+            && let Err(error) = Box::pin(replay.begin(&keeping, first.version)).await
+        {
+            let _ = self.coming.send(Next::Ready(Err(error))).await;
+            return;
+        }
+        drop(keeping);
         if let Some((version, history)) = snapshot {
             // If this can't be sent, nor can what follows. Nothing is delivered after an error.
             let _ = match timed_live_files(&self.lake, version).await {
@@ -440,6 +454,9 @@ impl Follower {
     }
 
     async fn dispatch(&mut self, version: u64, entry: Entry) -> Sent {
+        if let Some(replay) = &mut self.replay {
+            replay.pass(version, entry.protocol.as_ref(), entry.metadata.as_ref());
+        }
         let (holes, after_files) = (self.sequences.holes(&entry), entry.adds.len() as u32);
         if !holes.is_empty()
             && let Err(error) =
@@ -480,7 +497,12 @@ impl Follower {
                 lake: self.lake.clone(),
                 anchor: self.anchor.clone(),
                 next,
-                layout: self.tail.layout.clone(),
+                layout: self
+                    .replay
+                    .as_ref()
+                    .and_then(Replay::own_layout)
+                    .unwrap_or(&self.tail.layout)
+                    .clone(),
                 commit_sent_us,
                 committed_ms,
                 discovered_us,

@@ -33,7 +33,7 @@ pub(crate) struct Tail {
     opened: Option<u64>,
     /// The table's protocol at that version or at the last one that was read, whichever is later.
     pub protocol: Protocol,
-    /// By its schema at the same version, which also applies to all earlier ones.
+    /// By its schema at the same version.
     pub layout: Arc<Layout>,
     reading: Reading,
     with_keys: bool,

@@ -167,9 +167,9 @@ impl MessageBatch {
         part.messages().chain(json.into_iter().flat_map(JsonRows::iter))
     }
 
-    /// The messages with the table's columns, without a copy; `None` if they are bytes. A later batch may have more columns.
+    /// The messages with the table's columns, without a copy; `None` if they are bytes. A later batch may have other columns.
     pub fn rows(&self) -> Option<RecordBatch> {
-        self.part().rows().map(|(rows, range)| rows.0.slice(range.start, range.len()))
+        self.part().record_batch()
     }
 
     /// The key of each message.

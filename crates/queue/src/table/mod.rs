@@ -13,6 +13,7 @@ pub(crate) mod objects;
 pub(crate) mod open;
 pub(crate) mod ownership;
 pub(crate) mod reading;
+pub(crate) mod replay;
 pub(crate) mod schema;
 pub(crate) mod totals;
 pub(crate) mod transaction;

@@ -86,7 +86,7 @@ pub(crate) async fn open(lake: &Lake) -> Result<Opened, CoreError> {
     let asked = Instant::now();
     let what = || format!("opening the table at {}", lake.describe());
     let latest = async {
-        match latest(lake).await {
+        match state(lake, None).await {
             Err(CoreError::Table { detail, .. }) => replay(lake, detail).await,
             latest => latest,
         }
@@ -101,11 +101,26 @@ pub(crate) async fn open(lake: &Lake) -> Result<Opened, CoreError> {
     Ok(Opened { version, protocol, metadata, asked, took: asked.elapsed(), snapshot })
 }
 
-type Latest = (u64, Protocol, Metadata, Option<SnapshotRef>);
+/// Those of a version; `None` if the log doesn't tell.
+pub(crate) async fn protocol_and_metadata_at(
+    lake: &Lake,
+    version: u64,
+) -> Result<Option<(Protocol, Metadata)>, CoreError> {
+    let what = || format!("reading version {version} of {}", lake.describe());
+    let state = lake.store().unless_stalled(what, state(lake, Some(version))).await;
+    match state.map_err(|outage| lake.stalled(what(), outage))? {
+        Ok((_, protocol, metadata, _)) => Ok(Some((protocol, metadata))),
+        Err(error) if error.is_broken_table() => Ok(None),
+        Err(error) => Err(error),
+    }
+}
 
-async fn latest(lake: &Lake) -> Result<Latest, CoreError> {
+type State = (u64, Protocol, Metadata, Option<SnapshotRef>);
+
+/// That of a version, or of the latest one.
+async fn state(lake: &Lake, version: Option<u64>) -> Result<State, CoreError> {
     let place = lake.clone();
-    let read = spawn_blocking(move || snapshot(&place, None)).await;
+    let read = spawn_blocking(move || snapshot(&place, version)).await;
     let snapshot = read.map_err(|ended| lake.cannot("open", ended.to_string()))?;
     let snapshot = snapshot.map_err(|error| match RequestFailed::among_causes(&error) {
         Some(_) => lake.failed(format!("opening the table at {}", lake.describe()), &error),
@@ -162,7 +177,7 @@ fn build(lake: &Lake, version: Option<u64>) -> DeltaResult<SnapshotRef> {
 
 /// Reads all log entries for the latest protocol and metadata. Fails if an entry is missing. `problem` is the kernel's
 /// error.
-async fn replay(lake: &Lake, problem: String) -> Result<Latest, CoreError> {
+async fn replay(lake: &Lake, problem: String) -> Result<State, CoreError> {
     let failed = |detail: String| lake.cannot("open", detail);
     let versions = lake.list_versions(None, usize::MAX).await?;
     let Some((&first, &last)) = versions.first().zip(versions.last()) else { return Err(failed(problem)) };

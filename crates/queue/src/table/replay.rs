@@ -1,0 +1,119 @@
+//! The columns of rows that were committed before their table was opened. They get its latest schema, as in a query, if that
+//! has evolved from theirs. Otherwise they keep their own: by the schema of a table that was overwritten, their values would
+//! come as nulls, and by a wider type, `key_shared` would find other slots for their keys.
+
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use super::open::{Opened, protocol_and_metadata_at};
+use super::reading::schema_for_reading;
+use super::schema::{Schema, mapping_mode};
+use super::writing::check_columns;
+use crate::data::columns::{Layout, RowLayout};
+use crate::error::CoreError;
+use crate::log::entry::{Metadata, Protocol};
+use crate::log::lake::Lake;
+
+/// Follows the schema through the versions before the latest.
+#[derive(Debug)]
+pub(crate) struct Replay {
+    latest_version: u64,
+    latest: Stored,
+    /// That of the version which is read.
+    protocol: Protocol,
+    /// Set while the latest schema doesn't apply.
+    own_layout: Option<Arc<Layout>>,
+}
+
+impl Replay {
+    /// For a table that is read by `layout`; `None` if its messages are bytes.
+    pub(crate) fn new(table: &Opened, layout: &Layout) -> Option<Self> {
+        let latest = Stored::new(layout.rows.clone()?, &table.protocol, &table.metadata)?;
+        Some(Self {
+            latest_version: table.version,
+            latest,
+            protocol: table.protocol.clone(),
+            own_layout: None,
+        })
+    }
+
+    /// Finds out the schema of the first version that is read. If the log no longer tells, it is taken for the latest.
+    pub(crate) async fn begin(&mut self, lake: &Lake, version: u64) -> Result<(), CoreError> {
+        if version < self.latest_version
+            && let Some((protocol, metadata)) = protocol_and_metadata_at(lake, version).await?
+        {
+            self.pass(version, Some(&protocol), Some(&metadata));
+        }
+        Ok(())
+    }
+
+    /// Goes on to a version, whose entry has these actions.
+    pub(crate) fn pass(&mut self, version: u64, protocol: Option<&Protocol>, metadata: Option<&Metadata>) {
+        if let Some(protocol) = protocol {
+            self.protocol = protocol.clone();
+        }
+        if version >= self.latest_version {
+            self.own_layout = None;
+        } else if let Some(metadata) = metadata {
+            self.own_layout = self.unless_evolved(metadata).map(|rows| Arc::new(rows.into()));
+        }
+    }
+
+    /// How the files of the present version are read, unless it is by the latest schema.
+    pub(crate) fn own_layout(&self) -> Option<&Arc<Layout>> {
+        self.own_layout.as_ref()
+    }
+
+    fn unless_evolved(&self, metadata: &Metadata) -> Option<RowLayout> {
+        let schema = schema_for_reading(&self.protocol, metadata).ok()?;
+        let earlier = Stored::new(RowLayout { schema, key: None }, &self.protocol, metadata)?;
+        let key = self.latest.key_in(&earlier);
+        (!self.latest.has_evolved_from(&earlier)).then_some(RowLayout { key, ..earlier.rows })
+    }
+}
+
+/// How a version stores its rows.
+#[derive(Debug)]
+struct Stored {
+    rows: RowLayout,
+    is_mapped: bool,
+    /// The physical name of each column, and its type unless that is nested.
+    columns: Vec<(String, Option<String>)>,
+    partition_columns: Vec<String>,
+}
+
+impl Stored {
+    fn new(rows: RowLayout, protocol: &Protocol, metadata: &Metadata) -> Option<Self> {
+        let is_mapped = mapping_mode(protocol, metadata).is_some();
+        let columns = Schema::of(metadata).ok()?.fields.into_iter().map(|field| {
+            let physical = field.metadata.get("delta.columnMapping.physicalName").and_then(Value::as_str);
+            let name = physical.filter(|_| is_mapped).unwrap_or(&field.name);
+            (name.to_owned(), field.data_type.as_str().map(str::to_owned))
+        });
+        let partition_columns = metadata.partition_columns.clone();
+        Some(Self { rows, is_mapped, columns: columns.collect(), partition_columns })
+    }
+
+    fn find(&self, physical_name: &str) -> Option<usize> {
+        self.columns.iter().position(|(name, _)| name == physical_name)
+    }
+
+    /// Whether columns were only added since, or, where they are mapped, also renamed or dropped.
+    fn has_evolved_from(&self, earlier: &Self) -> bool {
+        let keeps_columns = if self.is_mapped {
+            let keeps_type = |(name, kind): &(String, _)| Some(self.columns[self.find(name)?].1 == *kind);
+            earlier.columns.iter().filter_map(keeps_type).reduce(|a, b| a && b).unwrap_or(false)
+        } else {
+            !earlier.is_mapped && check_columns(&self.rows.schema, &earlier.rows.schema).is_ok()
+        };
+        keeps_columns && self.partition_columns == earlier.partition_columns
+    }
+
+    /// The index that its key column had.
+    fn key_in(&self, earlier: &Self) -> Option<usize> {
+        let key = self.rows.key?;
+        let renamed = earlier.find(&self.columns[key].0).filter(|index| earlier.columns[*index].1.is_some());
+        renamed.or_else(|| earlier.rows.schema.check_key(self.rows.schema.arrow().field(key).name()).ok())
+    }
+}
