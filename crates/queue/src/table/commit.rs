@@ -223,7 +223,7 @@ impl Committer {
             if self.tip_seen.elapsed() > self.stale_after
                 && let Err(gone @ CoreError::MadeAnew { .. }) = self.witness.check(&self.lake).await
             {
-                stray::repair(&self.lake, self.next, &entry, proposal.files_to_keep()).await;
+                stray::repair(&self.lake, &self.access, self.next, &entry, proposal.files_to_keep()).await;
                 return Err(gone.into());
             }
             let refusal = match written {

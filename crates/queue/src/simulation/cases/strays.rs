@@ -1,6 +1,7 @@
 //! Requests of a deleted table's writers that reach the next table.
 
 use super::*;
+use crate::table::live_files::live_files;
 
 #[test]
 fn a_commit_that_strays_into_the_next_table_leaves_it_whole() {
@@ -123,6 +124,33 @@ fn a_transaction_that_strays_into_the_next_table_is_set_back() {
         }
     })
     .unwrap();
+}
+
+#[test]
+fn rows_that_stray_into_the_next_table_stay_only_if_it_has_their_columns() {
+    let columns = |kind| {
+        Schema::from_json(format!(r#"{{"type":"struct","fields":[{{"name":"id","type":"{kind}"}}]}}"#)).ok()
+    };
+    for (next, files) in [(columns("long"), 1), (columns("string"), 0), (None, 0)] {
+        determinism::run(0, async {
+            let bucket = Arc::default();
+            let (connection, lake) = table(&bucket).await;
+            let options = |schema| ProducerOptions { schema, ..ProducerOptions::default() };
+            let mut old = TransactionalProducer::open(&lake, options(columns("long"))).await.unwrap();
+            let mut rows = Batch::new(columns("long").as_ref());
+            rows.try_push(br#"{"id":1}"#).unwrap();
+            connection.freeze(Frozen::BeforeACommit);
+            let stray = tokio::spawn(async move { old.append(rows, &[]).await });
+            sleep(SECOND).await;
+            let (_connection, lake) = table(&bucket).await;
+            delete_tables(std::slice::from_ref(&lake)).await.unwrap();
+            TransactionalProducer::open(&lake, options(next)).await.unwrap();
+            sleep(5 * SECOND).await;
+            connection.freeze(Frozen::No);
+            assert!(matches!(stray.await.unwrap(), Err(CoreError::MadeAnew { .. })));
+            assert_eq!(live_files(&lake, 2).await.unwrap().len(), files);
+        });
+    }
 }
 
 #[test]

@@ -18,22 +18,25 @@ use crate::log::lake::Lake;
 use crate::random;
 use crate::table::access::Access;
 use crate::table::identity::has_table;
+use crate::table::open::protocol_and_metadata_at;
 use crate::table::ownership::{delete, is_made_by_s3mq};
 use crate::table::transaction::{TxnProposal, last_transactions};
 
 /// The longest gap that is filled. Nobody comes to an entry that is further away before it is deleted.
 const MAX_FILLED: u64 = 1_000;
 
-/// Makes the log in the place of `lake` whole again, if `entry` has strayed into it at this version.
+/// Makes the log in the place of `lake` whole again, if `entry` has strayed into it at this version. `access` is what its
+/// files need of a table.
 pub(super) fn repair<'a>(
     lake: &'a Lake,
+    access: &'a Access,
     version: u64,
     entry: &'a Bytes,
     files: &'a [StoredFile],
 ) -> BoxFuture<'a, ()> {
     // Boxed, since mending commits in turn.
     Box::pin(async move {
-        if let Err(error) = try_repair(lake, version, entry, files).await {
+        if let Err(error) = try_repair(lake, access, version, entry, files).await {
             tracing::warn!(
                 "version {version} of {} may be of the table that was deleted: {error}",
                 lake.describe()
@@ -42,7 +45,13 @@ pub(super) fn repair<'a>(
     })
 }
 
-async fn try_repair(lake: &Lake, version: u64, entry: &Bytes, files: &[StoredFile]) -> Result<(), CoreError> {
+async fn try_repair(
+    lake: &Lake,
+    access: &Access,
+    version: u64,
+    entry: &Bytes,
+    files: &[StoredFile],
+) -> Result<(), CoreError> {
     let (new, asked) = (Lake::new(lake.store(), lake.prefix().clone())?.bound(), Instant::now());
     if new.read_entry(version).await?.as_ref() != Some(entry) || !has_table(&new).await? {
         return Ok(());
@@ -57,12 +66,19 @@ async fn try_repair(lake: &Lake, version: u64, entry: &Bytes, files: &[StoredFil
     if !is_ours {
         return Err(CoreError::ForeignTable(new.describe()));
     }
-    for file in files {
-        if let Some((body, _)) = &file.upload {
-            new.write_file(&file.path, body.clone()).await?;
-        }
-    }
     let tip = tip.unwrap_or(version - 1);
+    if files.is_empty() || allows(&new, tip, access).await? {
+        for file in files {
+            if let Some((body, _)) = &file.upload {
+                new.write_file(&file.path, body.clone()).await?;
+            }
+        }
+    } else {
+        // Files with other columns would give rows of nulls, or stop every reader.
+        let adds = Entry::parse(entry).map(|entry| entry.adds).unwrap_or_default();
+        let keys: Vec<_> = adds.iter().map(|add| Ok(new.prefix().join(&add.path))).collect();
+        delete(&new, stream::iter(keys).boxed()).await?;
+    }
     let first = new.read_entry(before.first().copied().unwrap_or(tip)).await?;
     if let Some(id) = first.and_then(|first| Entry::parse(&first).ok()?.table_id) {
         new.found_table(&id, false, tip)?;
@@ -74,6 +90,12 @@ async fn try_repair(lake: &Lake, version: u64, entry: &Bytes, files: &[StoredFil
         committer.commit(entry.into(), commit_id).await?;
     }
     undo(&new, version, entry).await
+}
+
+/// Whether the table allows `access` at a version, for all that is known.
+async fn allows(lake: &Lake, version: u64, access: &Access) -> Result<bool, CoreError> {
+    let table = protocol_and_metadata_at(lake, version).await?;
+    Ok(table.is_none_or(|(protocol, metadata)| access.check_entry(Some(&protocol), Some(&metadata)).is_ok()))
 }
 
 /// Removes the files of the stray entry that are gone, and sets its transaction identifiers back: a program would take them
