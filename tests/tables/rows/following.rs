@@ -377,6 +377,35 @@ async fn a_key_that_would_divide_the_rows_otherwise_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn key_shared_refuses_a_table_that_names_another_key_than_before() {
+    let store = &TestStore::embedded().await;
+    let keyed_by = |column: &str| metadata(&orders(), &[], json!({ "s3mq.key": column }));
+    let mut table = Foreign::new(store, keyed_by("customer")).await;
+    let queue = queue(store, &table.lake).await;
+    let builder = || queue.subscription("s").subscription_type(SubscriptionType::KeyShared);
+    builder().open().await.unwrap().close().await.unwrap();
+    table.commit(&[keyed_by("cents")]).await;
+    let error = builder().open().await.unwrap_err();
+    assert!(error.to_string().contains("`cents`, not `customer`"), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_standby_gets_the_key_that_the_subscription_got_meanwhile() {
+    let store = &TestStore::embedded().await;
+    let mut table = Foreign::new(store, plain(&orders())).await;
+    let queue = queue(store, &table.lake).await;
+    let builder = || queue.subscription("s").subscription_type(SubscriptionType::Failover);
+    let first = builder().open().await.unwrap();
+    // It reads the subscription without a key, and then isn't polled until that has got one.
+    let mut standby = std::pin::pin!(builder().open());
+    assert!(tokio::time::timeout(Duration::from_millis(300), &mut standby).await.is_err());
+    first.close().await.unwrap();
+    builder().key("customer").open().await.unwrap().close().await.unwrap();
+    table.add(&orders(), [order(1)]).await;
+    assert_eq!(next(&mut standby.await.unwrap()).await.key(), Some("c1"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_dead_letter_has_the_json_and_the_key_of_its_row() {
     let store = &TestStore::embedded().await;
     let mut table = Foreign::new(store, plain(&orders())).await;

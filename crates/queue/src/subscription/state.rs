@@ -32,7 +32,7 @@ pub(super) struct State {
     /// releases ignore it, and drop it when they write.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub seeks: u64,
-    /// The column with the keys of rows, if the subscription names it. The slots of `key_shared` depend on it.
+    /// The column with the keys of rows, if the subscription names it or is `key_shared`. The slots depend on it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
     /// Whether its messages are known to be rows.
@@ -116,7 +116,8 @@ impl State {
 
     /// The same, with the table that `lake` is bound to and how it is read.
     pub(super) fn in_table(self, lake: &Lake, reading: &Reading) -> Self {
-        let (key, has_rows) = (reading.key.clone(), reading.content == Content::Rows);
+        let key = self.key.or_else(|| reading.key.clone());
+        let has_rows = self.has_rows || reading.content == Content::Rows;
         Self { table: lake.table_id().map(str::to_owned), key, has_rows, ..self }
     }
 
@@ -153,10 +154,11 @@ impl State {
             (existing, _) if existing != subscription_type => {
                 Err(CoreError::OtherType { name: name.clone(), existing })
             }
-            (_, Some(existing)) if state.key != *key => {
+            (_, Some(existing)) if key.as_ref().is_some_and(|key| *key != existing) => {
                 Err(CoreError::OtherKey { name: name.clone(), existing })
             }
-            _ => Ok(State { key: key.clone(), ..state }),
+            // A consumer that names none may have been opened before the subscription got its key.
+            (_, existing) => Ok(State { key: existing.or_else(|| key.clone()), ..state }),
         }
     }
 

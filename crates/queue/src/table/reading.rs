@@ -41,7 +41,7 @@ pub(crate) struct Reading {
     pub content: Content,
     /// The column with the keys of rows, for a table that names none.
     pub key: Option<String>,
-    /// Whether rows without such a column are refused.
+    /// Whether rows are divided by key. Then they need such a column, and it must stay the same.
     pub needs_key: bool,
 }
 
@@ -49,7 +49,7 @@ impl Reading {
     pub(crate) const ANY: Self = Self { content: Content::Any, key: None, needs_key: false };
 
     /// Where the table's files have the messages. Fails if they can't be read. The first call settles the content: if
-    /// rows became bytes later, those with a null in `data` would be skipped.
+    /// rows became bytes later, those with a null in `data` would be skipped. It also settles a key that is needed.
     pub(crate) fn layout(
         &mut self,
         lake: &Lake,
@@ -74,18 +74,23 @@ impl Reading {
         }
     }
 
-    fn row_layout(&self, protocol: &Protocol, metadata: &Metadata) -> Result<RowLayout, String> {
+    fn row_layout(&mut self, protocol: &Protocol, metadata: &Metadata) -> Result<RowLayout, String> {
         let schema = schema_for_reading(protocol, metadata)?;
         let key = match (metadata.configuration.get(KEY_COLUMN), &self.key) {
             (Some(own), Some(key)) if own != key => {
-                return Err(format!("its key column is `{own}`, not `{key}`; leave the key out"));
+                return Err(format!(
+                    "its key column is `{own}`, not `{key}`; leave the key out, or replace a subscription that has kept it"
+                ));
             }
             (None, None) if self.needs_key => {
                 return Err("it names no key column; give the key_shared subscription a key".to_owned());
             }
-            (own, key) => own.or(key.as_ref()),
+            (own, key) => own.or(key.as_ref()).cloned(),
         };
-        let key = key.map(|key| schema.check_key(key)).transpose().map_err(|error| error.to_string())?;
+        if self.needs_key {
+            self.key.clone_from(&key);
+        }
+        let key = key.map(|key| schema.check_key(&key)).transpose().map_err(|error| error.to_string())?;
         Ok(RowLayout { schema, key })
     }
 }

@@ -69,6 +69,8 @@ impl Subscription {
         let taken = taken.with_conditions().await?;
 
         let mut before = taken.state().clone();
+        // It may have got a key while this consumer stood by.
+        options.consumer.reading = before.reading(options.consumer.reading);
         for slot in before.slots.values_mut() {
             (slot.generation, slot.was_left) = (taken.generation(), taken.was_left);
         }
