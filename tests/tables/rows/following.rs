@@ -178,6 +178,17 @@ async fn mapped_columns_are_found_by_physical_name_or_id() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_file_of_which_no_column_is_read_still_has_its_rows() {
+    let store = &TestStore::embedded().await;
+    let mut table = Foreign::new(store, metadata(&orders(), &["customer"], json!({}))).await;
+    let dropped: ArrayRef = Arc::new(Int64Array::from(vec![1, 2]));
+    let rows = RecordBatch::try_from_iter([("dropped", dropped)]).unwrap();
+    table.add_file(file(&rows, WriterProperties::default()), json!({ "customer": "ann" })).await;
+    let batch = next_batch(&mut queue(store, &table.lake).await.consumer().open().await.unwrap()).await;
+    assert_eq!(lines(&batch), [r#"{"customer":"ann","cents":null}"#; 2]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn no_name_of_a_column_is_special() {
     let store = &TestStore::embedded().await;
     let long = || json!("long");

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use arrow_array::{ArrayRef, Float64Array, LargeStringArray, RecordBatch, UInt32Array};
 use object_store::ObjectStoreExt;
-use s3mq_queue::rows::Value as Cell;
+use s3mq_queue::rows::{MAX_DEPTH, Value as Cell};
 use s3mq_queue::{ErrorKind, ProducerBuilder, RetentionOptions, Schema, SubscriptionType, maintain};
 
 use super::following::{Foreign, metadata, plain};
@@ -243,6 +243,34 @@ async fn a_large_frame_is_sent_in_batches_of_the_usual_size() {
         );
     }
     assert_eq!(cents, Vec::from_iter(0..2_000));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_deepest_rows_come_back_and_are_compacted() {
+    let store = &TestStore::embedded().await;
+    let nested = |depth| {
+        let (mut kinds, mut values) = ([(); 3].map(|()| json!("long")), [(); 3].map(|()| json!(1)));
+        for _ in 0..depth {
+            let [of_struct, of_list, of_map] = kinds;
+            kinds = [
+                fields(&[("x", of_struct)]),
+                json!({ "type": "array", "elementType": of_list, "containsNull": true }),
+                json!({ "type": "map", "keyType": "string", "valueType": of_map, "valueContainsNull": true }),
+            ];
+            values = [json!({ "x": values[0] }), json!([values[1]]), json!({ "k": values[2] })];
+        }
+        let ([a, b, c], [of_a, of_b, of_c]) = (kinds, values);
+        (fields(&[("a", a), ("b", b), ("c", c)]), json!({ "a": of_a, "b": of_b, "c": of_c }).to_string())
+    };
+    let lake = lake(store, "deep");
+    let (columns, row) = nested(MAX_DEPTH + 1);
+    let (code, errors) = send_with(store, &lake, &columns, &[], &row);
+    assert!(code == 2 && errors.contains("levels deep"), "{errors}");
+    let (columns, row) = nested(MAX_DEPTH);
+    let (code, errors) = send_with(store, &lake, &columns, &[], &row);
+    assert_eq!(code, 0, "{errors}");
+    assert_eq!(maintain(&lake, &compaction(1)).await.unwrap().compacted_files, 1);
+    assert_eq!(receive(store, &lake, &[]), [row]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -147,7 +147,7 @@ impl Batch {
         self.sealed_us = Some(us);
     }
 
-    /// A message of bytes. Panics unless `index` is below [`Batch::len`].
+    /// A message of bytes. Panics unless `index` is below [`Batch::len`], and for a batch of rows.
     pub fn message(&self, index: usize) -> &[u8] {
         &self.values[self.offsets[index] as usize..self.offsets[index + 1] as usize]
     }

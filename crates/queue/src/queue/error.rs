@@ -1,9 +1,10 @@
 //! The one error of the front door.
 
-use s3mq_rows::RowError;
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+
+use s3mq_rows::RowError;
 
 use crate::consume::received::LostFile;
 use crate::data::columns::OptionalColumn;
@@ -97,14 +98,8 @@ impl Error {
     }
 
     pub(super) fn from_store(kind: ErrorKind, error: StoreError) -> Self {
-        Self {
-            kind,
-            remedy: None,
-            loss: None,
-            row: None,
-            message: error.to_string(),
-            source: Some(error.into()),
-        }
+        let message = error.to_string();
+        Self { source: Some(error.into()), ..Self::new(kind, message) }
     }
 
     /// The error of the first request, which shows whether the settings are right.
@@ -120,14 +115,7 @@ impl Error {
 
     pub(super) fn from_config(error: ConfigError) -> Self {
         let (remedy, message) = (error.remedy(), error.to_string());
-        Self {
-            kind: ErrorKind::Invalid,
-            remedy,
-            loss: None,
-            row: None,
-            message,
-            source: Some(Source(Arc::new(error))),
-        }
+        Self { remedy, source: Some(Source(Arc::new(error))), ..Self::invalid(message) }
     }
 }
 
@@ -148,7 +136,7 @@ impl From<CoreError> for Error {
             }
             _ => error.to_string(),
         };
-        Self { kind, remedy, loss: None, row: None, message, source: Some(error.into()) }
+        Self { remedy, source: Some(error.into()), ..Self::new(kind, message) }
     }
 }
 
