@@ -34,7 +34,11 @@ pub(super) struct Foreign<'a> {
 
 impl<'a> Foreign<'a> {
     pub(super) async fn new(store: &'a TestStore, metadata: Value) -> Self {
-        let mut table = Self { store, lake: lake(store, "rows"), next: 0 };
+        Self::create(store, lake(store, "rows"), metadata).await
+    }
+
+    async fn create(store: &'a TestStore, lake: Lake, metadata: Value) -> Self {
+        let mut table = Self { store, lake, next: 0 };
         let (reader, writer) = match metadata["metaData"]["configuration"].get("delta.columnMapping.mode") {
             Some(_) => (2, 5),
             None => (1, 2),
@@ -209,13 +213,22 @@ async fn no_name_of_a_column_is_special() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_column_that_is_added_appears_even_if_it_is_data() {
     let store = &TestStore::embedded().await;
-    let mut table = Foreign::new(store, plain(&orders())).await;
+    let lake = lake(store, "rows");
+    let queue = queue(store, &lake).await;
+    let subscribe = |name| {
+        let kind =
+            if name == "early-shared" { SubscriptionType::Shared } else { SubscriptionType::Exclusive };
+        queue.subscription(name).subscription_type(kind).open()
+    };
+    let names = ["early", "early-shared", "late"];
+    let (early, early_shared) = (subscribe(names[0]).await.unwrap(), subscribe(names[1]).await.unwrap());
+    let mut table = Foreign::create(store, lake, plain(&orders())).await;
     table.add(&orders(), [order(0), order(1)]).await;
-    let queue = queue(store, &table.lake).await;
     let mut consumer = queue.consumer().open().await.unwrap();
-    let mut subscription = queue.subscription("s").open().await.unwrap();
-    next(&mut subscription).await.ack();
-    subscription.close().await.unwrap();
+    for mut subscription in [early, early_shared, subscribe(names[2]).await.unwrap()] {
+        next(&mut subscription).await.ack();
+        subscription.close().await.unwrap();
+    }
 
     let wider = fields(&[("customer", json!("string")), ("cents", json!("long")), ("data", json!("string"))]);
     table.commit(&[plain(&wider)]).await;
@@ -223,9 +236,11 @@ async fn a_column_that_is_added_appears_even_if_it_is_data() {
     assert_eq!(lines(&next_batch(&mut consumer).await), [order(0), order(1)]);
     assert_eq!(lines(&next_batch(&mut consumer).await), [r#"{"customer":null,"cents":null,"data":"new"}"#]);
     // As bytes, the row without `data` would be skipped.
-    assert_eq!(queue.statistics("s").await.unwrap().backlog, 2);
-    let mut subscription = queue.subscription("s").open().await.unwrap();
-    assert_eq!(text(&next(&mut subscription).await), r#"{"customer":"c1","cents":1,"data":null}"#);
+    for name in names {
+        assert_eq!(queue.statistics(name).await.unwrap().backlog, 2, "{name}");
+        let message = next(&mut subscribe(name).await.unwrap()).await;
+        assert_eq!(text(&message), r#"{"customer":"c1","cents":1,"data":null}"#, "{name}");
+    }
 }
 
 /// A schema whose columns have these physical names, and the `metaData` that maps them.

@@ -421,6 +421,7 @@ impl Subscription {
         let all_places = batch.position.offset()..batch.position.skip(batch.len() as u64).offset();
         let mut slots = self.shared.slots.lock();
         slots.committed(all_places.clone(), committed);
+        slots.has_rows |= batch.part(0..0).rows().is_some();
         let generation = slots.generation();
         if let Some(slot) = self.shared.options.subscription_type.slot_of_file(batch.position) {
             let all = Messages::of_slot(batch, slot, generation);

@@ -238,7 +238,8 @@ impl MemberTask {
         let (kept, slots, lake) = (assignment.clone(), self.shared.slots.clone(), lake.clone());
         let reading = options.consumer.reading.clone();
         let lease = taken.keep(options.lease, move || {
-            let (own, assignment) = (slots.lock().ended, kept.lock().clone());
+            let (own, mut assignment) = (slots.lock().ended, kept.lock().clone());
+            assignment.has_rows |= slots.lock().has_rows;
             // A member that is joining hasn't counted any ends yet.
             State { ended: own.max(assignment.ended), ..assignment }.in_table(&lake, &reading)
         });
@@ -311,6 +312,7 @@ impl Coordinator {
             // Their positions must not be saved without the table.
             open_if_there(lake).await?;
         }
+        assignment.has_rows |= members.values().any(|member| member.state.has_rows);
         assign(&mut assignment, &members);
         if assignment != before || !self.is_written {
             *self.assignment.lock() = assignment.clone();

@@ -199,6 +199,8 @@ pub(super) struct Slots {
     pub has_new: bool,
     /// See [`State::seeks`]. It doesn't change while a consumer has slots.
     pub seeks: u64,
+    /// Whether rows were read. A subscription that was opened before its table learns it only so.
+    pub has_rows: bool,
     pub ended: Ended,
     /// Whether the consumer has closed, and others may take its slots.
     pub is_closed: bool,

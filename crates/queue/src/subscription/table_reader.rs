@@ -13,6 +13,7 @@ use crate::consume::consumer::{Consumer, ConsumerOptions, Followed, Selection, S
 use crate::consume::position::Position;
 use crate::error::CoreError;
 use crate::log::lake::Lake;
+use crate::table::reading::Content;
 
 /// Opens the table at a position, and follows it from there.
 #[derive(Debug)]
@@ -69,11 +70,18 @@ impl TableReader {
             || self.options.max_redeliveries.is_some();
         let wants_all = subscription_type != SubscriptionType::Shared;
         let selection = Selection { wants: Box::new(wants), wants_all, is_in_snapshot };
-        let (lake, options) =
+        let (lake, mut options) =
             (self.lake.clone(), ConsumerOptions { start, with_keys, ..self.options.consumer.clone() });
         self.consumer = None;
         self.opening = JoinSet::new();
-        self.opening.spawn(async move { Consumer::open_for(&lake, options, selection).await });
+        let slots = self.slots.clone();
+        self.opening.spawn(async move {
+            // Only here, since the caller may hold this lock.
+            if slots.lock().has_rows {
+                options.reading.content = Content::Rows;
+            }
+            Consumer::open_for(&lake, options, selection).await
+        });
     }
 
     /// Reads on. Never returns before [`TableReader::start`]. Cancel safe.

@@ -90,6 +90,7 @@ impl Subscription {
             State {
                 subscription_type,
                 seeks: slots.seeks,
+                has_rows: slots.has_rows,
                 ended: slots.ended,
                 age_and_idle_ms: has_members.then_some(age_and_idle_ms),
                 is_closed: slots.is_closed,
