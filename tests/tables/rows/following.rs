@@ -456,6 +456,21 @@ async fn a_dead_letter_has_the_json_and_the_key_of_its_row() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_run_of_large_rows_is_buried_whole_and_in_order() {
+    let store = &TestStore::embedded().await;
+    let rows: Vec<_> =
+        (0..5).map(|cents| format!(r#"{{"customer":"{}","cents":{cents}}}"#, "x".repeat(400_000))).collect();
+    let mut table = Foreign::new(store, plain(&orders())).await;
+    table.add(&orders(), &rows).await;
+    let queue = queue(store, &table.lake).await;
+    let mut subscription = queue.subscription("s").open().await.unwrap();
+    subscription.receive_batch(10).await.unwrap().bury("too large");
+    subscription.close().await.unwrap();
+    let dead = next_batch(&mut queue.dead_letters().unwrap().consumer().open().await.unwrap()).await;
+    assert!(lines(&dead) == rows, "{} dead letters", dead.len());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn small_files_of_large_rows_come_in_parts() {
     const LIMIT: usize = 1 << 20;
     let store = &TestStore::embedded().await;

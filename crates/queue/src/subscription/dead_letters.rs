@@ -3,6 +3,7 @@
 //!
 //! A row is there as its JSON, so that this table is the same whatever columns the other has or gets.
 
+use std::iter;
 use std::sync::Arc;
 
 use arrow_array::{ArrayRef, BinaryArray, Int32Array, Int64Array, RecordBatch, StringArray, new_null_array};
@@ -29,6 +30,9 @@ use crate::table::create::{NewTable, create_if_absent};
 use crate::table::open::open_for_writing;
 use crate::table::transaction::{append_once, last_transactions};
 
+/// How much is encoded at a time. The JSON of rows may be many times as large, and an array has at most 2 GiB.
+const PART_BYTES: usize = 1 << 20;
+
 /// Messages for it. Their `redeliveries` are all their deliveries.
 #[derive(Clone, Debug)]
 pub(super) struct Dead {
@@ -40,6 +44,16 @@ pub(super) struct Dead {
 impl Dead {
     fn singles(&self) -> impl Iterator<Item = Self> {
         self.messages.singles().map(|messages| Self { messages, reason: self.reason.clone() })
+    }
+
+    /// The same in parts of at most [`PART_BYTES`], or of one message.
+    fn parts(&self) -> impl Iterator<Item = Self> {
+        let mut rest = self.messages.clone();
+        iter::from_fn(move || {
+            let messages;
+            (messages, rest) = rest.clone().split_at(rest.within_bytes(PART_BYTES));
+            (!messages.is_empty()).then(|| Self { messages, reason: self.reason.clone() })
+        })
     }
 }
 
@@ -150,11 +164,12 @@ impl DeadLetters {
     /// Encodes their data file.
     fn encode(&self, dead: &[Dead]) -> Result<Bytes, String> {
         let write = || {
-            let rows: Vec<_> = dead.iter().map(|dead| self.rows(dead)).collect::<Result<_, _>>()?;
-            let schema = rows.first().map_or_else(|| Arc::new(Schema::empty()), RecordBatch::schema);
+            let mut parts = dead.iter().flat_map(Dead::parts).map(|dead| self.rows(&dead)).peekable();
+            let first = parts.peek().and_then(|rows| rows.as_ref().ok());
+            let schema = first.map_or_else(|| Arc::new(Schema::empty()), RecordBatch::schema);
             let properties = WriterProperties::builder().set_created_by(CREATED_BY.to_owned()).build();
             let mut writer = ArrowWriter::try_new(Vec::new(), schema, Some(properties))?;
-            rows.iter().try_for_each(|rows| writer.write(rows))?;
+            parts.try_for_each(|rows| writer.write(&rows?))?;
             checksum::finish(writer)
         };
         write().map_err(|error| format!("could not be encoded as Parquet: {error}"))
