@@ -6,12 +6,12 @@ mod grid;
 mod poll;
 mod predictor;
 mod prefetch;
-
-use std::time::Duration;
+mod slow_poll;
 
 use self::poll::Sent;
 use self::predictor::Predictor;
 use self::prefetch::Prefetch;
+use self::slow_poll::SlowPoll;
 use crate::log::entry::Entry;
 use crate::log::hints::Hints;
 use crate::log::lake::Lake;
@@ -21,10 +21,6 @@ pub use poll::Poll;
 pub(crate) use poll::RequestTimes;
 pub(crate) use prefetch::Prefetched;
 
-/// The shortest pause of the poll that runs beside notifications.
-const MIN_SLOW_POLL: Duration = Duration::from_millis(100);
-/// One version in this many is also requested before it is due. Otherwise events that are all equally late would look right.
-const AUDIT_EVERY: u64 = 25;
 /// The store locks keys if a hedge overtook the GET for this many of the last eight versions.
 const OVERTAKEN_OF_EIGHT: u32 = 5;
 /// For how many versions that finding holds. It may have been chance.
@@ -107,13 +103,11 @@ impl Schedule {
         if self.overtaken.count_ones() >= OVERTAKEN_OF_EIGHT {
             self.locks_until = self.locks_until.max(version + LOCK_REMEMBERED);
         }
-        let (slow_ns, sent) = (self.slow_poll_ns(), self.sent(entry));
+        let sent = self.sent(entry);
         self.poll_at_ns = match (self.poll, self.predictor(version)) {
             (_, Some(predictor)) => predictor.hit(asked, sent),
             (Poll::Fixed { .. }, _) => asked.answered_ns,
-            // Both times are between two commits, where a GET is in nobody's way.
-            _ if version % AUDIT_EVERY == AUDIT_EVERY - 1 => asked.at_ns + slow_ns * 2 / 3,
-            _ => asked.at_ns + slow_ns * 3 / 2,
+            (poll, _) => SlowPoll::new(poll.interval()).hit(version, asked, sent),
         };
     }
 
@@ -133,7 +127,7 @@ impl Schedule {
         self.poll_at_ns = match (self.poll, self.predictor(version)) {
             (_, Some(predictor)) => predictor.miss(asked),
             (Poll::Fixed { interval }, _) => asked.answered_ns + interval.as_nanos() as u64,
-            _ => asked.at_ns + self.slow_poll_ns(),
+            (poll, _) => SlowPoll::new(poll.interval()).miss(asked),
         };
     }
 
@@ -153,10 +147,6 @@ impl Schedule {
             at_ns: monotonic(sent_us),
             put_ns: stamps.map_or(0, |stamps| stamps.stored_us.abs_diff(stamps.encoded_us)) as f64 * 1e3,
         })
-    }
-
-    fn slow_poll_ns(&self) -> u64 {
-        self.poll.interval().max(MIN_SLOW_POLL).as_nanos() as u64
     }
 
     /// The predictor, if it is needed now. It starts afresh when notifications fail.
