@@ -13,6 +13,7 @@ step() { printf '\n== %s (%s s)\n' "$*" "$SECONDS"; "$@" || failed+=("$*"); }
 
 python=$(scripts/python-env.sh target/venv)
 
+step env PROPTEST_RNG_SEED="$seed" cargo test --release --lib
 step env S3MQ_SIMULATION_SEEDS="$seed..$((seed + 3000))" cargo test --release --lib simulation::
 cargo build --release -p s3mq -p timezones
 chaos() { step "$python" scripts/chaos.py --seed "$seed" --rounds 20 --store both "$@"; }
