@@ -18,7 +18,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 use tokio::time::Instant;
 
-/// No command of these tests may take longer; one that does is killed and fails its test.
+/// No wait for a command may take longer; then the command is killed and its test fails.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 
 /// For a short bench that has to be `sustained`. The achieved rate goes by the last message, which is then due a second before
@@ -177,7 +177,6 @@ impl S3mq {
         Running {
             command: command.collect::<Vec<_>>().join(" "),
             directory: self.directory,
-            until: Instant::now() + DEADLINE,
             lines,
             log,
             readers: Some((stdout, stderr)),
@@ -195,7 +194,6 @@ impl S3mq {
 pub(crate) struct Running {
     command: String,
     directory: Arc<TempDir>,
-    until: Instant,
     lines: Receiver<String>,
     /// Its standard error so far.
     log: Arc<Mutex<String>>,
@@ -217,8 +215,9 @@ impl Running {
     /// Waits for a line of its standard output for which `wanted` gives something.
     #[track_caller]
     pub(crate) fn wait_for_line<T>(&mut self, what: &str, wanted: impl Fn(&str) -> Option<T>) -> T {
+        let until = Instant::now() + DEADLINE;
         loop {
-            match self.lines.recv_timeout(self.until.saturating_duration_since(Instant::now())) {
+            match self.lines.recv_timeout(until.saturating_duration_since(Instant::now())) {
                 Ok(line) => {
                     if let Some(found) = wanted(&line) {
                         return found;
@@ -247,8 +246,9 @@ impl Running {
     /// Waits until its standard error has these words.
     #[track_caller]
     pub(crate) fn wait_for_warning(&mut self, words: &str) {
+        let until = Instant::now() + DEADLINE;
         while !self.log.lock().unwrap().contains(words) {
-            if Instant::now() > self.until {
+            if Instant::now() > until {
                 self.give_up(&format!("never said `{words}`"));
             }
             std::thread::sleep(Duration::from_millis(10));
@@ -283,21 +283,21 @@ impl Running {
 
     /// Waits for its end.
     #[track_caller]
-    pub(crate) fn finish(mut self) -> Finished {
-        while !self.has_ended() {
-            if Instant::now() > self.until {
-                self.give_up("did not end");
-            }
-            std::thread::sleep(Duration::from_millis(5));
-        }
-        self.collect()
+    pub(crate) fn finish(self) -> Finished {
+        self.finish_within(DEADLINE)
     }
 
     /// Waits for its end, which has to come within `limit` from now.
     #[track_caller]
     pub(crate) fn finish_within(mut self, limit: Duration) -> Finished {
-        self.until = Instant::now() + limit;
-        self.finish()
+        let until = Instant::now() + limit;
+        while !self.has_ended() {
+            if Instant::now() > until {
+                self.give_up("did not end");
+            }
+            std::thread::sleep(Duration::from_millis(5));
+        }
+        self.collect()
     }
 
     #[track_caller]
