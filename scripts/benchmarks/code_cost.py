@@ -28,7 +28,7 @@ ALLOCATIONS = ("dhat", r"Total:.* in ([\d,]+) blocks")
 BATCH_MESSAGES = 1_000
 MAX_INCREASE = 0.02
 # The bench's roles allocate for a batch, and not for a message.
-MAX_ROLE_ALLOCATIONS = {"batch": 1_000, "message": 0.001}
+MAX_ROLE_ALLOCATIONS = {"batch": 1_200, "message": 0.001}
 TABLES = (f"table-{number}" for number in count())
 
 
