@@ -25,6 +25,8 @@ CALLS = {
 }
 INSTRUCTIONS = ("cachegrind", r"I\s+refs:\s+([\d,]+)")
 ALLOCATIONS = ("dhat", r"Total:.* in ([\d,]+) blocks")
+# glibc then grows large buffers without a copy. In its heap, that depends on what lies behind them, and so on timing.
+MAPPED = "MALLOC_MMAP_THRESHOLD_=16384"
 BATCH_MESSAGES = 1_000
 MAX_INCREASE = 0.02
 # The bench's roles allocate for a batch, and not for a message.
@@ -34,7 +36,7 @@ TABLES = (f"table-{number}" for number in count())
 
 def counted(counter: tuple[str, str], command: Sequence[str | Path]) -> int:
     tool, pattern = counter
-    valgrind = ["valgrind", f"--tool={tool}", f"--{tool}-out-file=/dev/null"]
+    valgrind = ["env", MAPPED, "valgrind", f"--tool={tool}", f"--{tool}-out-file=/dev/null"]
     done = subprocess.run([*valgrind, *command], capture_output=True, text=True, check=False)
     check(done.returncode == 0, done.stderr)
     return int(re.findall(pattern, done.stderr)[-1].replace(",", ""))
