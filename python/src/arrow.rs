@@ -13,7 +13,7 @@ use arrow_array::{
 use arrow_cast::cast;
 use arrow_schema::{DataType, Fields};
 use parking_lot::Mutex;
-use pyo3::exceptions::PyKeyboardInterrupt;
+use pyo3::exceptions::{PyKeyboardInterrupt, PyMemoryError};
 use pyo3::prelude::*;
 use pyo3::types::PyCapsule;
 use s3mq_queue::rows::write_json;
@@ -191,9 +191,24 @@ impl Reading {
     }
 }
 
+/// pandas has pyarrow convert a frame, which refuses a column of mixed types with errors of its own.
+fn as_refusal(py: Python<'_>, error: PyErr) -> PyErr {
+    let is_of_pyarrow = error.get_type(py).module().is_ok_and(|module| module == "pyarrow.lib");
+    if !is_of_pyarrow || error.is_instance_of::<PyMemoryError>(py) {
+        return error;
+    }
+    let refusal =
+        InvalidError::new_err(format!("the frame has no Arrow form (nothing was sent): {}", error.value(py)));
+    refusal.set_cause(py, Some(error));
+    refusal
+}
+
 impl RecordBatches {
     pub(crate) fn new(batch: &Bound<'_, PyAny>, schema: Option<Schema>) -> PyResult<Self> {
-        let frames = Frames::import(batch, DATA)?;
+        let frames = match Frames::import(batch, DATA) {
+            Err(error) if schema.is_some() => return Err(as_refusal(batch.py(), error)),
+            frames => frames?,
+        };
         let checked = if schema.is_some() { frames.check_rows() } else { check_names(frames.fields()) };
         checked.map_err(InvalidError::new_err)?;
         Ok(Self(Mutex::new(Reading { frames, schema, rows: None })))

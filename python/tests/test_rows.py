@@ -358,6 +358,12 @@ def test_what_pandas_exports_only_as_metadata_is_refused(queue: s3mq.Queue) -> N
     assert [row["cents"] for row in rows(queue, producer.committed)] == [5, 6]
 
 
+@pytest.mark.parametrize("mixed", [[1, "x"], ["x", 1]])
+def test_a_column_of_mixed_types_is_refused_like_any_misfit(queue: s3mq.Queue, mixed: list[object]) -> None:
+    with queue.producer(schema=ORDERS) as producer, pytest.raises(s3mq.InvalidError, match="column cents"):
+        producer.send_batch(pd.DataFrame({"customer": "a", "cents": mixed}))
+
+
 def test_a_frame_of_pandas_is_converted_by_value(store: Store, queue: s3mq.Queue) -> None:
     frame = pd.DataFrame(
         {
