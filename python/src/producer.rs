@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures::FutureExt;
 use parking_lot::Mutex;
 use pyo3::prelude::*;
-use pyo3::types::{PyByteArray, PyBytes, PyMapping, PyMemoryView, PyString};
+use pyo3::types::{PyByteArray, PyBytes, PyDict, PyMapping, PyMemoryView, PyString};
 use s3mq_queue::rows::Value;
 use s3mq_queue::{Confirmation, QueueProducer};
 
@@ -66,7 +66,10 @@ enum Message<'a> {
 
 impl<'a> Message<'a> {
     fn new(data: &'a Bound<'_, PyAny>, key: Option<&'a Bound<'_, PyAny>>, has_rows: bool) -> PyResult<Self> {
-        if !has_rows {
+        if !has_rows && data.is_instance_of::<PyDict>() {
+            let wanted = "bytes or a str, since the table was created without a `schema`";
+            Err(Argument { name: "data", value: data }.wrong_type(wanted))
+        } else if !has_rows {
             Ok(Self::Bytes { data: bytes("data", data)?, key: key.map(text).transpose()? })
         } else if key.is_some() {
             Err(InvalidError::new_err("a row has its key in a column; send it without one"))

@@ -152,6 +152,7 @@ const PAGES: [Page; 8] = [
                 COMMIT,
                 ("format", "lines or length-prefixed"),
                 ("key-delimiter", "Split each message into key and data here"),
+                ("schema", "Create a table of rows with these columns"),
                 ("data-compression", "none, lz4 or zstd"),
                 ("group-commit", "Share commits with other senders"),
             ],

@@ -185,8 +185,7 @@ impl Column {
             (Kind::Map, Value::Struct(fields)) => {
                 for (name, value) in fields {
                     if *value == Value::Null {
-                        let problem =
-                            "a struct's null may be a missing key or a null value; make the column a map";
+                        let problem = "the frame has a struct here, whose null may be a missing key or a null value; give the frame's column Arrow's map type, or send the rows singly";
                         return Err(RowError::new(problem).in_field(name));
                     }
                     self.push_entry(&Value::Text(name.as_ref().into()), |column| column.push(value))?;

@@ -77,7 +77,12 @@ impl Place {
         let Some(name) = json.as_str().or(json["type"].as_str()) else { return self.refuse("has no type") };
         let kind = Kind::from_name(name).filter(|kind| *kind != Kind::Void || self.purpose != Purpose::Write);
         let Some(kind) = kind else {
-            return self.refuse(format!("has the type `{}`, which s3mq doesn't support", excerpt(name)));
+            let others = match self.purpose {
+                Purpose::Write => "; use one such as string, long, integer, double or timestamp",
+                _ => "",
+            };
+            return self
+                .refuse(format!("has the type `{}`, which s3mq doesn't support{others}", excerpt(name)));
         };
         if kind.is_nested() && self.depth == MAX_DEPTH {
             return Err(too_deep(&self.path));

@@ -163,7 +163,7 @@ fn maps_come_as_maps_pairs_or_full_structs() {
         structs(vec![("key", array(StringArray::from(vec!["a"]))), ("value", number(Some(1)))], &[true]);
     assert_eq!(conform(kind(), lists(array(pairs), &[1], &[true])), r#"{"a":1}"#);
     assert_eq!(conform(kind(), structs(vec![("a", number(Some(1)))], &[true])), r#"{"a":1}"#);
-    assert!(conform(kind(), structs(vec![("a", number(None))], &[true])).contains("make the column a map"));
+    assert!(conform(kind(), structs(vec![("a", number(None))], &[true])).contains("Arrow's map type"));
 }
 
 #[test]

@@ -39,7 +39,9 @@ fn what_is_no_schema_is_refused_with_an_example() {
 #[test]
 fn what_cannot_be_written_is_refused_by_name_at_any_depth() {
     for kind in ["void", "variant", "decimal(39,0)", "decimal(2,3)", "int"] {
-        let expected = format!("the column `a.element.b` has the type `{kind}`, which s3mq doesn't support");
+        let expected = format!(
+            "the column `a.element.b` has the type `{kind}`, which s3mq doesn't support; use one such as string, long, integer, double or timestamp"
+        );
         assert_eq!(refusal(&record([("a", list(record([("b", kind)])))])), expected);
     }
     for key in [
