@@ -170,9 +170,11 @@ impl State {
     /// Takes the cursors of the members: an owner saves those of its slots in its own object.
     pub(super) fn update_from(&mut self, members: &BTreeMap<Uuid, State>) {
         for (slot, record) in &mut self.slots {
-            let of_owner = record.owner.and_then(|owner| members.get(&owner)?.slots.get(slot));
-            if let Some(newer) = of_owner.filter(|newer| newer.generation == record.generation) {
+            let Some(owner) = record.owner.and_then(|owner| members.get(&owner)) else { continue };
+            if let Some(newer) = owner.slots.get(slot).filter(|newer| newer.generation == record.generation) {
                 record.cursor = newer.cursor.clone();
+                // The assignment may be from before the table was created.
+                self.table = self.table.take().or_else(|| owner.table.clone());
             }
         }
     }

@@ -47,6 +47,7 @@ on_every_store!(
     every_member_says_what_it_lost,
     a_member_that_takes_over_keeps_the_count_of_ended_streams,
     a_member_in_reserve_ends_with_the_others,
+    a_subscription_from_before_its_table_goes_on_when_a_member_joins,
     a_member_that_crashes_leaves_its_messages_to_others,
     a_subscription_can_be_moved_and_deleted,
 );
@@ -775,6 +776,24 @@ async fn a_member_in_reserve_ends_with_the_others(store: &TestStore) {
     reserve.finish().await.unwrap();
     // One that comes later waits for the next streams.
     assert_eq!(open(&lake, options).await.unwrap().ended_streams(), 0);
+}
+
+/// Until the coordinator renews its lease, only the member's object names the table.
+async fn a_subscription_from_before_its_table_goes_on_when_a_member_joins(store: &TestStore) {
+    let lake = lake(store, "older-than-its-table");
+    let lease = Duration::from_secs(3_600);
+    let options = SubscriptionOptions { subscription_type: SubscriptionType::KeyShared, lease, ..quick() };
+    let mut first = open(&lake, options.clone()).await.unwrap();
+    // The store's times are whole seconds.
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    send_keyed(&lake, 1).await;
+    while first.ended_streams() == 0 || !first.is_drained().await.unwrap() {
+        if let Ok(Ok(Delivery::Messages(messages))) = timeout(SHORT, first.receive(500)).await {
+            first.ack(&messages);
+        }
+    }
+    let _second = open(&lake, options).await.unwrap();
+    assert!(first.is_drained().await.unwrap(), "the acknowledgements are gone");
 }
 
 async fn a_member_that_crashes_leaves_its_messages_to_others(store: &TestStore) {
