@@ -133,7 +133,7 @@ async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, Co
     let entries = opened.version.saturating_sub(last_checkpoint(lake).await?.unwrap_or(0));
     let requests_at_once = (entries / ENTRIES_A_CONNECTION).clamp(1, MAX_CONNECTIONS) as usize;
     let making = CheckpointOptions { requests_at_once, ..CheckpointOptions::default() };
-    let (checkpoint, made) = make_checkpoint(lake, opened.version, making).await;
+    let (mut checkpoints, made) = make_checkpoint(lake, opened.version, making.clone()).await;
     made?;
     let files = TableFiles::read(lake, opened.version).await?;
 
@@ -149,8 +149,14 @@ async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, Co
 
     let (deleted_log_files, deleted_data_files) =
         delete_old(lake, files, now_ms, expires_ms, options).await?;
+    if compacted_files > 0 {
+        // Otherwise each query would replay the addition and the removal of every merged file.
+        let (checkpoint, made) = make_checkpoint(lake, committer.tip(), making).await;
+        made?;
+        checkpoints.add(&checkpoint);
+    }
     let mut requests = lake.store().requests().since(&before);
-    requests.add(&checkpoint);
+    requests.add(&checkpoints);
     Ok(Maintained { expired_files, compacted_files, deleted_log_files, deleted_data_files, requests })
 }
 

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::retention::RetentionOptions;
+use crate::table::checkpoint::last_checkpoint;
 use crate::table::live_files::live_files;
 use crate::table::open::open;
 
@@ -21,5 +22,7 @@ fn a_producer_compacts_long_before_anything_expires() {
         sleep(60 * SECOND).await;
         let files = live_files(&lake, open(&lake).await.unwrap().version).await.unwrap();
         assert_eq!(files.iter().map(|file| file.rows).collect::<Vec<_>>(), [Some(1_000), Some(1)]);
+        let latest = open(&lake).await.unwrap().version;
+        assert_eq!(last_checkpoint(&lake).await.unwrap(), Some(latest), "readers replay the merged files");
     });
 }
