@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use parking_lot::Mutex;
+use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 use pyo3::types::{PyByteArray, PyBytes, PyDict, PyMapping, PyMemoryView, PyString};
 use s3mq_queue::rows::Value;
@@ -67,8 +68,9 @@ enum Message<'a> {
 impl<'a> Message<'a> {
     fn new(data: &'a Bound<'_, PyAny>, key: Option<&'a Bound<'_, PyAny>>, has_rows: bool) -> PyResult<Self> {
         if !has_rows && data.is_instance_of::<PyDict>() {
-            let wanted = "bytes or a str, since the table was created without a `schema`";
-            Err(Argument { name: "data", value: data }.wrong_type(wanted))
+            Err(PyTypeError::new_err(
+                "data must be bytes or a str, not dict; rows need a table that was created with a `schema`",
+            ))
         } else if !has_rows {
             Ok(Self::Bytes { data: bytes("data", data)?, key: key.map(text).transpose()? })
         } else if key.is_some() {
