@@ -163,7 +163,7 @@ impl Consumer {
         if oldest.is_none() && has_existed {
             oldest = Some(lake.oldest_version().await?.ok_or_else(|| lake.made_anew(0))?);
         }
-        let keeping = &lake.keeping_entries();
+        let keeping = &lake.keeping_log();
         let opened = if oldest.is_some() { Some(open(keeping).await?) } else { None };
         if let Some(opened) = &opened {
             options.reading.clone().layout(lake, &opened.protocol, &opened.metadata)?;

@@ -16,7 +16,7 @@ use url::Url;
 use super::entries::ReadEntry;
 use super::entry::split_uri;
 use super::file_names::entry_name;
-use super::kept_entries::KeptEntries;
+use super::kept_log::KeptLog;
 use crate::error::{CoreError, Obstacle, shortened};
 use crate::storage::{Cause, Prefix, RequestFailed, Store, one_line};
 
@@ -29,7 +29,7 @@ pub(crate) struct Lake {
     discovery: Arc<Mutex<Discovery>>,
     /// `None` unless it is [bound](Lake::bound).
     identity: Option<Arc<OnceLock<Identity>>>,
-    kept: Option<Arc<KeptEntries>>,
+    kept: Option<Arc<KeptLog>>,
 }
 
 /// The table that a [`Lake`] is bound to.
@@ -75,9 +75,9 @@ impl Lake {
         Self { store, prefix, log, discovery: Arc::default(), identity: None, kept: None }
     }
 
-    /// The same table, for reading what it is like now: entries that the kernel has read aren't fetched again.
-    pub(crate) fn keeping_entries(&self) -> Self {
-        let kept = Arc::new(KeptEntries::of(self.store.objects().clone()));
+    /// The same table, for reading what it is like now: what the kernel has read of the log isn't fetched again.
+    pub(crate) fn keeping_log(&self) -> Self {
+        let kept = Arc::new(KeptLog::new(self.store.objects().clone()));
         Self {
             log: log_store(kept.clone(), self.log.root_url(), &self.prefix),
             kept: Some(kept),

@@ -8,7 +8,7 @@ pub(crate) mod entries;
 pub(crate) mod entry;
 pub(crate) mod file_names;
 pub(crate) mod hints;
-mod kept_entries;
+mod kept_log;
 pub(crate) mod kernel;
 pub(crate) mod lake;
 pub(crate) mod requests;

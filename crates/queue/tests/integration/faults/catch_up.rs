@@ -82,6 +82,18 @@ async fn a_backlog_takes_one_get_for_each_entry_and_file_and_none_beyond_its_end
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_consumer_reads_a_small_checkpoint_with_one_get() {
+    let store = TestStore::embedded().await;
+    let lake = lake(&store, "checkpoint");
+    fill(&lake, 12, 10).await;
+    let count = "[[rule]]\nmethod = 'GET'\nkey = '*.checkpoint.parquet'\naction = 'delay'\ndelay_ms = 1";
+    let (proxy, counted) = behind(&lake, count).await;
+    let mut consumer = Consumer::open(&counted, from(Start::Earliest)).await.unwrap();
+    take(&mut consumer, 0..12).await;
+    assert_eq!(proxy.fault_counts()[0].fired, 1);
+}
+
 /// The entry of version 150 is held back.
 const STALL: &str = "[[rule]]\nmethod = 'GET'\nkey = '*/00000000000000000150.json'\naction = 'stall'\n";
 /// Counts the GETs of versions 160 to 169.

@@ -1,8 +1,9 @@
-//! Opening a table reads the entries since its last checkpoint. A consumer keeps them, since it needs them again to decide
-//! where it begins, and to deliver them.
+//! Opening a table reads its last checkpoint and the entries since. A consumer keeps them, since it needs them again to
+//! decide where it begins, and to deliver them.
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::ops::Range;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -11,32 +12,72 @@ use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
 use object_store::path::Path;
 use object_store::{
-    CopyOptions, GetOptions, GetResult, GetResultPayload, ListResult, MultipartUpload, ObjectMeta,
+    CopyOptions, GetOptions, GetRange, GetResult, GetResultPayload, ListResult, MultipartUpload, ObjectMeta,
     ObjectStore, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
 };
 use parking_lot::Mutex;
+use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
 use super::entries::ReadEntry;
-use super::file_names::version_of_entry;
+use super::file_names::{version_of_checkpoint, version_of_entry};
 
 /// Entries beyond this are fetched again.
 const MAX_BYTES: usize = 16 << 20;
+/// The kernel reads a checkpoint from its end, in up to eleven GETs one after the other. This much of the end is fetched
+/// with the first, which is all of a checkpoint of some thousand data files.
+const CHECKPOINT_END_BYTES: u64 = 1 << 20;
 
-/// A store that fetches each entry of one log only once.
-pub(super) struct KeptEntries {
+/// A store that fetches each entry of one log only once, and the end of one checkpoint.
+pub(super) struct KeptLog {
     inner: Arc<dyn ObjectStore>,
     /// The entries by version, and the sum of their sizes.
     kept: Mutex<(BTreeMap<u64, ReadEntry>, usize)>,
+    checkpoint: OnceCell<Part>,
 }
 
-impl KeptEntries {
-    pub(super) fn of(inner: Arc<dyn ObjectStore>) -> Self {
-        Self { inner, kept: Mutex::default() }
+/// The bytes of an object from `start` on.
+struct Part {
+    meta: ObjectMeta,
+    start: u64,
+    bytes: Bytes,
+}
+
+impl Part {
+    fn get(&self, location: &Path, range: &Range<u64>) -> Option<GetResult> {
+        let [start, end] =
+            [range.start, range.end].map(|at| usize::try_from(at.checked_sub(self.start)?).ok());
+        let bytes = self.bytes.get(start?..end?).filter(|_| *location == self.meta.location)?;
+        Some(answer(self.meta.clone(), range.clone(), self.bytes.slice_ref(bytes)))
+    }
+}
+
+fn answer(meta: ObjectMeta, range: Range<u64>, bytes: Bytes) -> GetResult {
+    let payload = GetResultPayload::Stream(stream::iter([Ok(bytes)]).boxed());
+    GetResult { payload, meta, range, attributes: Default::default() }
+}
+
+impl KeptLog {
+    pub(super) fn new(inner: Arc<dyn ObjectStore>) -> Self {
+        Self { inner, kept: Mutex::default(), checkpoint: OnceCell::new() }
     }
 
     pub(super) fn entry(&self, version: u64) -> Option<ReadEntry> {
         self.kept.lock().0.get(&version).cloned()
+    }
+
+    /// The first range that is requested is taken for the end of its file.
+    async fn get_checkpoint_range(&self, location: &Path, range: Range<u64>) -> Result<GetResult> {
+        let get = |range| self.inner.get_opts(location, GetOptions::new().with_range(Some(range)));
+        let fetch_end = || async {
+            let object = get(range.end.saturating_sub(CHECKPOINT_END_BYTES)..range.end).await?;
+            let (meta, start) = (object.meta.clone(), object.range.start);
+            object.bytes().await.map(|bytes| Part { meta, start, bytes })
+        };
+        match self.checkpoint.get_or_try_init(fetch_end).await?.get(location, &range) {
+            Some(kept) => Ok(kept),
+            None => get(range).await,
+        }
     }
 
     async fn fetch(&self, location: &Path, version: u64) -> Result<ReadEntry> {
@@ -55,21 +96,26 @@ impl KeptEntries {
     }
 }
 
-impl fmt::Display for KeptEntries {
+impl fmt::Display for KeptLog {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(&self.inner, f)
     }
 }
 
-impl fmt::Debug for KeptEntries {
+impl fmt::Debug for KeptLog {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("KeptEntries").finish_non_exhaustive()
+        f.debug_struct("KeptLog").finish_non_exhaustive()
     }
 }
 
 #[async_trait]
-impl ObjectStore for KeptEntries {
+impl ObjectStore for KeptLog {
     async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
+        if let Some(GetRange::Bounded(range)) = &options.range
+            && location.filename().and_then(version_of_checkpoint).is_some()
+        {
+            return self.get_checkpoint_range(location, range.clone()).await;
+        }
         let is_whole = !options.head && options.range.is_none();
         let Some(version) = location.filename().and_then(version_of_entry).filter(|_| is_whole) else {
             return self.inner.get_opts(location, options).await;
@@ -81,12 +127,8 @@ impl ObjectStore for KeptEntries {
         let bytes = read.bytes.unwrap_or_default();
         let size = bytes.len() as u64;
         let last_modified = chrono::DateTime::from_timestamp_millis(read.written_ms).unwrap_or_default();
-        Ok(GetResult {
-            payload: GetResultPayload::Stream(stream::iter([Ok(bytes)]).boxed()),
-            meta: ObjectMeta { location: location.clone(), last_modified, size, e_tag: None, version: None },
-            range: 0..size,
-            attributes: Default::default(),
-        })
+        let meta = ObjectMeta { location: location.clone(), last_modified, size, e_tag: None, version: None };
+        Ok(answer(meta, 0..size, bytes))
     }
 
     async fn put_opts(&self, location: &Path, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
