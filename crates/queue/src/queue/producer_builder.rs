@@ -94,7 +94,8 @@ impl ProducerBuilder {
     }
 
     /// Has each round of [`retention`](Self::retention) merge small data files, a thousand into one, so that queries stay
-    /// fast. Rounds then come at least once in a thousand commit intervals, or once a minute if that is longer.
+    /// fast. Rounds then pause for no more than a thousand commit intervals, a minute or twenty times their duration,
+    /// whichever is longest.
     pub fn compact(self, compact: bool) -> Self {
         Self { compact, ..self }
     }
@@ -233,6 +234,8 @@ async fn check_expirable(lake: &Lake, opened: &Opened) -> Result<(), Error> {
 const MIN_PAUSE: Duration = Duration::from_secs(5);
 /// Compaction alone has rounds come no more often than this, since each makes a checkpoint and lists the table.
 const MIN_PAUSE_TO_COMPACT: Duration = Duration::from_secs(60);
+/// Nor more often than after this many times as long as the last one took: checkpoints grow by each file that is removed.
+const PAUSE_IN_ROUNDS: u32 = 20;
 
 impl RetentionOptions {
     /// How long a data file is kept by default after it has left the table.
@@ -244,11 +247,12 @@ impl RetentionOptions {
     }
 }
 
-/// The pause between two rounds beside a producer with this commit interval.
-fn pause(options: &RetentionOptions, interval: Duration) -> Duration {
-    let until_enough_files = interval.saturating_mul(options.files_a_commit as u32).max(MIN_PAUSE_TO_COMPACT);
+/// The pause after a round that `took` so long, beside a producer with this commit interval.
+fn pause(options: &RetentionOptions, interval: Duration, took: Duration) -> Duration {
+    let until_enough_files = interval.saturating_mul(options.files_a_commit as u32);
+    let to_compact = until_enough_files.max(MIN_PAUSE_TO_COMPACT).max(took * PAUSE_IN_ROUNDS);
     let pause = RetentionOptions::pause_for(options.retention);
-    if options.compact { pause.min(until_enough_files) } else { pause }
+    if options.compact { pause.min(to_compact) } else { pause }
 }
 
 /// Maintains the table until the future is dropped. After a round that failed, the next one has more to do.
@@ -256,9 +260,29 @@ async fn retain(lake: Lake, options: RetentionOptions, interval: Duration) {
     // The first round comes early: a producer may never live for a whole pause.
     tokio::time::sleep(MIN_PAUSE).await;
     loop {
+        let began = tokio::time::Instant::now();
         if let Err(error) = maintain(&lake, &options).await {
             tracing::warn!("a round of retention failed: {error}");
         }
-        tokio::time::sleep(pause(&options, interval)).await;
+        tokio::time::sleep(pause(&options, interval, began.elapsed())).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rounds_that_compact_come_less_often_as_they_take_longer() {
+        let options = RetentionOptions {
+            retention: Duration::from_secs(86_400),
+            deleted_file_retention: RetentionOptions::DELETED_FILE_RETENTION,
+            compact: true,
+            files_a_commit: RetentionOptions::FILES_A_COMMIT,
+            keep_unacknowledged: false,
+            clear_append_only: false,
+        };
+        let after = |seconds| pause(&options, Duration::from_millis(100), Duration::from_secs(seconds));
+        assert_eq!([1, 60, 600].map(|seconds| after(seconds).as_secs()), [100, 1_200, 3_600]);
     }
 }

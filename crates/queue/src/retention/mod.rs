@@ -147,10 +147,13 @@ async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, Co
         compacted_files = compact(lake, &mut committer, &opened, &kept, options.files_a_commit).await?;
     }
 
+    // Otherwise each query would replay the addition and the removal of every merged file. A checkpoint is kept for as long
+    // as the log, so a few files among many aren't worth one.
+    let named_files = (files.live.len() + files.removed.len()) as u64;
+    let is_worth_a_checkpoint = compacted_files > named_files / 20;
     let (deleted_log_files, deleted_data_files) =
         delete_old(lake, files, now_ms, expires_ms, options).await?;
-    if compacted_files > 0 {
-        // Otherwise each query would replay the addition and the removal of every merged file.
+    if is_worth_a_checkpoint {
         let (checkpoint, made) = make_checkpoint(lake, committer.tip(), making).await;
         made?;
         checkpoints.add(&checkpoint);

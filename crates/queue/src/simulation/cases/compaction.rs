@@ -1,7 +1,7 @@
 //! A producer keeps its table small by itself.
 
 use super::*;
-use crate::retention::RetentionOptions;
+use crate::retention::{RetentionOptions, maintain};
 use crate::table::checkpoint::last_checkpoint;
 use crate::table::live_files::live_files;
 use crate::table::open::open;
@@ -24,5 +24,18 @@ fn a_producer_compacts_long_before_anything_expires() {
         assert_eq!(files.iter().map(|file| file.rows).collect::<Vec<_>>(), [Some(1_000), Some(1)]);
         let latest = open(&lake).await.unwrap().version;
         assert_eq!(last_checkpoint(&lake).await.unwrap(), Some(latest), "readers replay the merged files");
+
+        // Two more are few among the thousand that the checkpoint names.
+        producer.send(r#"{"id":0}"#).await.unwrap().await.unwrap();
+        let options = RetentionOptions {
+            retention: 86_400 * SECOND,
+            deleted_file_retention: RetentionOptions::DELETED_FILE_RETENTION,
+            compact: true,
+            files_a_commit: 2,
+            keep_unacknowledged: false,
+            clear_append_only: false,
+        };
+        assert_eq!(maintain(&lake, &options).await.unwrap().compacted_files, 2);
+        assert_eq!(last_checkpoint(&lake).await.unwrap(), Some(latest + 1), "not that of the compaction");
     });
 }
