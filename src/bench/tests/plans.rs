@@ -22,10 +22,10 @@ pub(super) fn check_bench(bench: &Bench, records: Option<&Records>, flags: &str)
     }
     // The summary has only the consumers' GETs.
     let of_producers = finished.result["producer"]["requests"].as_array().unwrap();
-    let footer_gets = of_producers.iter().find(|row| row["purpose"] == "data_get");
-    let footer_gets = footer_gets.map_or(0, |row| row["attempts"].as_u64().unwrap());
+    let gets = of_producers.iter().filter(|row| row["purpose"].as_str().unwrap().contains("_get"));
+    let producer_gets: u64 = gets.map(|row| row["attempts"].as_u64().unwrap()).sum();
     for (name, [least, most], counted) in [
-        ("GETs", plan.gets, sum(&["commit_gets_hit", "commit_gets_miss", "data_gets"]) + footer_gets),
+        ("GETs", plan.gets, sum(&["commit_gets_hit", "commit_gets_miss", "data_gets"]) + producer_gets),
         ("LISTs", plan.lists, sum(&["lists"])),
     ] {
         assert!((least..=most).contains(&counted), "{flags}: {counted} {name}, {plan:?}");
@@ -45,10 +45,11 @@ fn a_plan_says_what_a_bench_will_send() {
 
 #[test]
 fn a_plan_knows_of_group_commits() {
+    // Long enough for the races at its start and its end to have little weight.
     let roles = "--producers 4 --consumers 2 --tables 2 --group-commit";
     check(
         2_000,
-        &format!("{roles} --seconds-to-stream 4 --keys 100 --message-size 50 --autocommit-duration-ms 200"),
+        &format!("{roles} --seconds-to-stream 12 --keys 100 --message-size 50 --autocommit-duration-ms 200"),
     );
 }
 

@@ -61,7 +61,8 @@ fn files_get_full_by_the_size_of_rows_and_not_of_their_json() {
 
 #[test]
 fn a_plan_knows_of_statistics() {
-    let (orders, flags) = (Orders::new(100, 0), "--producers 4 --group-commit --seconds-to-stream 10");
+    // The producers race for the first and the last versions. In a minute, the PUTs that they lose have little weight.
+    let (orders, flags) = (Orders::new(100, 0), "--producers 4 --group-commit --seconds-to-stream 60");
     let (plan, finished) =
         check_bench(&orders.bench(100, flags).in_long_steps(), Some(&orders.records), flags);
     // The leader reads those of three files for each commit.
