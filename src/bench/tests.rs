@@ -3,7 +3,7 @@
 mod averages;
 mod bills;
 mod calibration;
-mod clock;
+pub(crate) mod clock;
 mod commits;
 mod confidence;
 mod groups;

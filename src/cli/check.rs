@@ -124,7 +124,34 @@ fn findings(trips: &[RoundTrip], why_no_notifications: Option<String>) -> Option
 
 #[cfg(test)]
 mod tests {
+    use s3mq_queue::storage::{Config, Store};
+    use s3mq_server::{Model, Server};
+
     use super::*;
+    use crate::bench::tests::clock;
+
+    #[test]
+    fn a_lock_of_keys_shows_only_where_there_is_one() {
+        let operations = ["get", "get-absent", "head", "put", "put-conditional", "list", "delete"];
+        let times =
+            operations.map(|name| format!("[operations.{name}]\np50_ms = 20\np99_ms = 20\n")).concat();
+        for (lock_ms, words) in [(1_000, "the store locks keys"), (0, "no lock of keys")] {
+            let model =
+                Some(Model::parse(&format!("name = 'even'\nkey_lock_ms = {lock_ms}\n{times}")).unwrap());
+            let trips = clock::run(async {
+                let server = s3mq_server::Config { model, ..s3mq_server::Config::in_memory("s3mq") };
+                let server = Server::start(server).await.unwrap();
+                let keys = server.credentials();
+                let config =
+                    Config::of_server(&server.endpoint(), "s3mq", &keys.access_key, &keys.secret_key);
+                let (store, prefix) = (Store::connect(config.unwrap()).await.unwrap(), "t".parse().unwrap());
+                let trips =
+                    round_trips_of(&TRIPS, &store, &prefix, 6, floor::BODY_BYTES, std::future::pending());
+                trips.await.unwrap().unwrap()
+            });
+            assert!(findings(&trips, None).unwrap().concat().contains(words), "{trips:?}");
+        }
+    }
 
     #[test]
     fn slow_gets_get_advice_unless_everything_is_slow() {

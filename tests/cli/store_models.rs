@@ -116,10 +116,4 @@ fn a_check_and_a_bench_say_how_commits_are_found() {
         &format!("{BENCH} --poll adaptive"),
         "found by polling; notifications: they are switched off",
     );
-    let (_directory, locking) = file(|text| format!("key_lock_ms = 4000\n{text}"));
-    says(
-        &Store::with(&format!("--store-model {}", locking.display())),
-        "check --round-trips 6",
-        "the store locks keys",
-    );
 }

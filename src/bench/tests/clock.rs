@@ -19,7 +19,7 @@ const WAIT: Duration = Duration::from_micros(200);
 const MAX_WAITS: usize = 300_000;
 
 /// Runs `work` on a runtime of its own.
-pub(super) fn run<T>(work: impl Future<Output = T>) -> T {
+pub(crate) fn run<T>(work: impl Future<Output = T>) -> T {
     run_in_steps(STEP, work)
 }
 
