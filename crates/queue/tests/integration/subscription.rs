@@ -788,12 +788,19 @@ async fn a_subscription_from_before_its_table_goes_on_when_a_member_joins(store:
     tokio::time::sleep(Duration::from_secs(2)).await;
     send_keyed(&lake, 1).await;
     while first.ended_streams() == 0 || !first.is_drained().await.unwrap() {
-        if let Ok(Ok(Delivery::Messages(messages))) = timeout(SHORT, first.receive(500)).await {
+        if let Ok(Delivery::Messages(messages)) = timeout(SHORT, first.receive(500)).await.map(Result::unwrap)
+        {
             first.ack(&messages);
         }
     }
     let _second = open(&lake, options).await.unwrap();
-    assert!(first.is_drained().await.unwrap(), "the acknowledgements are gone");
+    // During the hand-over, a look may combine the old assignment with the new members.
+    let drained = async {
+        while !first.is_drained().await.unwrap() {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    timeout(DEADLINE, drained).await.expect("the acknowledgements are gone");
 }
 
 async fn a_member_that_crashes_leaves_its_messages_to_others(store: &TestStore) {
