@@ -128,7 +128,7 @@ fn differences(before: &[Settings], after: &[Settings]) -> Vec<String> {
     let with_values = |name: String| {
         let [before, after] = [before, after].map(|runs| {
             let values =
-                runs.iter().map(|run| run.by_name().remove(&name).unwrap_or_else(|| "nothing".to_owned()));
+                runs.iter().map(|run| run.by_name().remove(&name).unwrap_or_else(|| "not set".to_owned()));
             Vec::from_iter(BTreeSet::from_iter(values)).join(" or ")
         });
         format!("{name}: {before}, and {after}")

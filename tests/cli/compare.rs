@@ -96,7 +96,7 @@ fn a_figure_missing_from_a_run_fails_the_gate() {
     two_sets(&bench, 1.0);
     change("before/1", "/run/keys", 5.into());
     change("after/1", "/run/keys", 5.into());
-    compare("").exits(2).complains(&["keys: 5 or nothing"]);
+    compare("").exits(2).complains(&["keys: 5 or not set"]);
 }
 
 #[test]
