@@ -9,8 +9,8 @@ const MIN_PAUSE: Duration = Duration::from_millis(100);
 /// One version in this many is requested a third of a pause before its event is due. Otherwise events that are all equally
 /// late would look right.
 const AUDIT_EVERY: u64 = 25;
-/// The same if the time in the last entry says that such a GET would come before or during the commit. That time is of
-/// another clock, and so proves nothing.
+/// One in this many while the time in the last entry says that events are prompt, so that such a GET could meet the commit.
+/// That time is of the producer's clock, so the check never stops entirely.
 const AUDIT_PROMPT_EVERY: u64 = 1_000;
 
 /// Says after each hit and each miss when to send the next GET, unless an event prompts it.
