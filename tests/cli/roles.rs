@@ -3,7 +3,7 @@
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::harness::Finished;
+use crate::harness::{Finished, Running};
 use crate::processes::{children, wait_for};
 use crate::store::Store;
 
@@ -304,24 +304,34 @@ fn eight_producers_on_one_table_say_what_their_contention_costs() {
 #[test]
 fn an_end_while_another_producer_sends_is_no_success() {
     let store = Store::start();
-    let producer = |id: u8, messages: u32| {
-        let command = "producer --lake-path two --rate 400 --autocommit-duration-ms 50";
-        store.s3mq(&format!("{command} --producer-id {id} --messages {messages}")).spawn()
+    let [short, long] = [0, 1].map(|id| {
+        let command = "producer --lake-path two --rate 400 --autocommit-duration-ms 50 --messages 200000";
+        let mut producer = store.s3mq(&format!("{command} --producer-id {id}")).spawn();
+        producer.wait_for_progress();
+        producer
+    });
+    // One that has committed nothing since the other began could be of an earlier run. So they commit in turn.
+    let versions = || store.keys().iter().filter(|key| key.contains("/_delta_log/")).count();
+    for waiting in [&long, &short] {
+        waiting.signal(Signal::STOP);
+        let before = versions();
+        wait_for("commits of the other", || (versions() > before + 3).then_some(()));
+        waiting.signal(Signal::CONT);
+    }
+    let end = |producer: Running| {
+        producer.signal(Signal::TERM);
+        producer.finish().exits(130).event("produced")["committed"].as_u64().unwrap()
     };
-    let long = producer(1, 20_000);
-    // Those that had committed nothing yet could be of an earlier run.
-    wait_for("a commit", || store.keys().iter().any(|key| key.ends_with("01.json")).then_some(()));
-    let short = producer(0, 400);
-    let consumer = "consumer --lake-path two --autocommit-duration-ms 50";
+    let sent = end(short);
+    // A producer counts as sending for ten of these intervals.
+    let consumer = "consumer --lake-path two --autocommit-duration-ms 10000";
     let ended = store.s3mq(consumer).arg("--output-path=rows.csv").run();
     ended.exits(1).complains(&["producer 1 (epoch ", "--producers 2"]);
     let consumed = ended.event("consumed");
     ended.check(consumed["ended"] == "still_sending", "the summary is that of a success");
     ended.check(consumed["open_streams"][0]["producer"] == 1, "not named");
     ended.check(ended.files() == ["rows.csv.partial"], "a result that looks whole");
-    short.finish().exits(0);
-    long.signal(Signal::TERM);
-    let sent = long.finish().exits(130).event("produced")["committed"].as_u64().unwrap() + 400;
+    let sent = sent + end(long);
     let whole = store.s3mq(&format!("{consumer} --producers 2")).run();
     whole.exits(0).check(whole.event("consumed")["received"] == sent, "not all came");
 }
