@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use http::header::SERVER;
+use http::header::{DATE, SERVER};
 use http::{HeaderMap, HeaderValue, Request, StatusCode};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -130,6 +130,14 @@ fn name(headers: &mut HeaderMap, injected: &str) {
     }
 }
 
+/// Dates an answer by the clock that dates objects, unless the store behind a proxy has. Clients compare the two, and hyper's
+/// own date ignores a simulated clock.
+fn date(headers: &mut HeaderMap) {
+    if let Ok(now) = HeaderValue::try_from(httpdate::fmt_http_date(crate::blob::now())) {
+        headers.entry(DATE).or_insert(now);
+    }
+}
+
 #[derive(Clone)]
 struct Served {
     work: Arc<Work>,
@@ -154,6 +162,7 @@ impl Service<Request<Incoming>> for Served {
                 _ => work.answer(request).await?,
             };
             name(response.headers_mut(), &injected);
+            date(response.headers_mut());
             Ok(response)
         })
     }
