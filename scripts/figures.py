@@ -129,7 +129,7 @@ PARTS = {
         {"messages": 5_000, "versions": 1_000, "large_rows": 5},
         servers=(MINIO,),
     ),
-    "layers": Part(small.layers, {}, {"seconds": 1}),
+    "layers": Part(small.layers, {}, {"seconds": 1, "rounds": 21}),
     "code-cost": Part(code_cost.measure, {MEASUREMENTS: code_cost.render}, {"batches": 20, "runs": 3}, {"batches": 2}),
     "calibration": Part(calibration.measure, {MEASUREMENTS: calibration.render}, {"seconds": 4, "repeats": 2}),
     "confidence": Part(confidence.measure, {"docs/confidence.md": confidence.render}),

@@ -40,9 +40,9 @@ def render_models(document: Json) -> list[str]:
 
 def layers(run: Run) -> None:
     """The program keeps its own results and page. On MinIO its readers, which poll, would measure the key lock."""
-    flags = (
-        ["--seconds=0.1", "--rounds=1", "--batch-messages=1000"] if run.is_smoke else [f"--seconds={run['seconds']}"]
-    )
+    flags = [f"--seconds={run['seconds']}", f"--rounds={run['rounds']}"]
+    if run.is_smoke:
+        flags = ["--seconds=0.1", "--rounds=1", "--batch-messages=1000"]
     flags += [f"--output={run.scratch}/layers.json" if run.is_dry else "--page=docs/layers.md"]
     with seaweedfs():
         print(output(run.binary.with_name("s3mq-layers"), "--quiet", *flags))

@@ -1,6 +1,7 @@
 //! The figures of the rounds and the comparison of layers, without I/O. `schemas/layers.schema.json` describes each field.
 
 use serde::{Deserialize, Serialize};
+use statrs::distribution::{Binomial, DiscreteCDF};
 
 use super::job::{Layer, Outcome};
 
@@ -69,10 +70,8 @@ impl Row {
         rounds: Vec<f64>,
         store_share: impl Fn(f64) -> Option<f64>,
     ) -> Self {
-        let mut sorted = rounds.clone();
-        sorted.sort_unstable_by(f64::total_cmp);
-        let last = sorted.len() - 1;
-        let median = (sorted[last / 2] + sorted[last.div_ceil(2)]) / 2.0;
+        let sorted = sorted(rounds.clone());
+        let (last, median) = (sorted.len() - 1, median(&sorted));
         let (best, worst) = match metric {
             Metric::MessagesPerSecond => (sorted[last], sorted[0]),
             _ => (sorted[0], sorted[last]),
@@ -97,6 +96,38 @@ pub(super) struct Comparison {
     pub(super) indistinguishable: bool,
     /// Whether both layers are store-bound.
     pub(super) store_bound: bool,
+    #[serde(default)]
+    pub(super) paired: Option<PairedRatio>,
+}
+
+/// The ratios of two layers within each round: their median, and its 95 % confidence interval. Unlike the range of the
+/// rounds, that narrows with more of them.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct PairedRatio {
+    pub(super) median: f64,
+    pub(super) low: f64,
+    pub(super) high: f64,
+}
+
+impl PairedRatio {
+    /// `None` with fewer than six rounds, or if a value isn't above zero.
+    fn new(upper: &[f64], lower: &[f64]) -> Option<Self> {
+        let ratio = |(upper, lower): (&f64, &f64)| (upper.min(*lower) > 0.0).then(|| upper / lower);
+        let sorted = sorted(std::iter::zip(upper, lower).map(ratio).collect::<Option<_>>()?);
+        // The sign test: the number of rounds below the true median is binomial, whatever their distribution.
+        let below = Binomial::new(0.5, sorted.len() as u64).ok()?;
+        let outside = (0..sorted.len()).take_while(|count| below.cdf(*count as u64) <= 0.025).last()?;
+        Some(Self { median: median(&sorted), low: sorted[outside], high: sorted[sorted.len() - 1 - outside] })
+    }
+}
+
+fn sorted(mut values: Vec<f64>) -> Vec<f64> {
+    values.sort_unstable_by(f64::total_cmp);
+    values
+}
+
+fn median(sorted: &[f64]) -> f64 {
+    (sorted[(sorted.len() - 1) / 2] + sorted[sorted.len() / 2]) / 2.0
 }
 
 impl Comparison {
@@ -115,6 +146,7 @@ impl Comparison {
             ratio: has_ratio.then(|| upper.median / lower.median),
             indistinguishable,
             store_bound: upper.store_bound && lower.store_bound,
+            paired: PairedRatio::new(&upper.rounds, &lower.rounds),
         }
     }
 }
@@ -182,6 +214,27 @@ mod tests {
         assert!(!Comparison::new(&times(&[5.0, 5.0]), &times(&[-1.0, -1.0])).indistinguishable);
         assert_eq!(ratio(&times(&[-5.0, -5.0]), &times(&[1.0, 1.0])), None);
         assert_eq!(ratio(&times(&[5.0, 5.0]), &times(&[0.0, 0.0])), None);
+    }
+
+    #[test]
+    fn the_interval_of_a_ratio_has_the_ranks_of_the_sign_test() {
+        // From the test's tables, for 95 %.
+        let ranks =
+            [(5, None), (6, Some((1, 6))), (9, Some((2, 8))), (20, Some((6, 15))), (100, Some((40, 61)))];
+        for (rounds, ranks) in ranks {
+            let upper = Vec::from_iter((1..=rounds).rev().map(f64::from));
+            let paired = PairedRatio::new(&upper, &vec![1.0; upper.len()]);
+            assert_eq!(paired.map(|paired| (paired.low as u32, paired.high as u32)), ranks);
+        }
+    }
+
+    #[test]
+    fn a_store_that_slows_down_does_not_widen_the_interval() {
+        let lower = [1.0, 2.0, 3.0, 4.0, 5.0, 6.0];
+        let comparison = Comparison::new(&times(&lower.map(|time| 1.5 * time)), &times(&lower));
+        assert!(comparison.indistinguishable);
+        assert_eq!(comparison.paired, Some(PairedRatio { median: 1.5, low: 1.5, high: 1.5 }));
+        assert_eq!(PairedRatio::new(&lower, &lower.map(|time| time - 1.0)), None);
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The tables of docs/layers.md, made from the results alone.
 
-use super::figures::{Comparison, Metric, Row};
+use super::figures::{Comparison, Metric, PairedRatio, Row};
 use super::job::Layer;
 use super::report::{Build, Report};
 use s3mq::machine::Machine;
@@ -51,7 +51,7 @@ pub(super) fn tables(report: &Report) -> String {
     text +=
         &table("Median (best to worst round); `*` is store-bound:", &format!("| layer | {COLUMNS}"), layers);
     text += &table(
-        "One layer's median as a multiple of another's; `*` where both are store-bound:",
+        "One layer as a multiple of another; `*` where both are store-bound:",
         &format!("| | {COLUMNS}"),
         pairs,
     );
@@ -108,10 +108,11 @@ fn figures(row: &Row) -> String {
 
 fn multiple(row: &Comparison) -> String {
     let mark = if row.store_bound { "*" } else { "" };
-    match row.ratio {
-        Some(ratio) => format!("{ratio:.2}{mark}"),
-        None if row.indistinguishable => format!("indistinguishable{mark}"),
-        None => format!("no multiple{mark}"),
+    match (row.paired, row.ratio) {
+        (Some(PairedRatio { median, low, high }), _) => format!("{median:.2}{mark} ({low:.2} to {high:.2})"),
+        (_, Some(ratio)) => format!("{ratio:.2}{mark}"),
+        _ if row.indistinguishable => format!("indistinguishable{mark}"),
+        _ => format!("no multiple{mark}"),
     }
 }
 
@@ -153,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_indistinguishable_has_no_number() {
+    fn what_is_indistinguishable_has_no_number_without_an_interval() {
         let comparison = Comparison {
             upper: Layer::Queue,
             lower: Layer::Raw,
@@ -161,8 +162,11 @@ mod tests {
             ratio: None,
             indistinguishable: true,
             store_bound: true,
+            paired: None,
         };
         assert_eq!(multiple(&comparison), "indistinguishable*");
         assert_eq!(multiple(&Comparison { ratio: Some(1.234), store_bound: false, ..comparison }), "1.23");
+        let paired = Some(PairedRatio { median: 1.0, low: 0.9, high: 1.2 });
+        assert_eq!(multiple(&Comparison { paired, ..comparison }), "1.00* (0.90 to 1.20)");
     }
 }
