@@ -22,18 +22,20 @@ const TRIAL_BATCHES: u64 = 8;
 const TRIAL_SECONDS: f64 = 0.5;
 /// The factor by which the flood is larger than the measured speed requires.
 const MARGIN: f64 = 1.2;
-/// How often the flood is tried, each time with more messages, if its runs are too short.
+/// How often a round of the flood is tried, each time with more messages, if its runs are too short.
 const MAX_TRIES: usize = 5;
 
 /// Measures all layers on `store`, which has passed its preflight.
 pub(super) async fn measure(args: &Arc<Args>, store: &Store) -> Result<Report, Failure> {
     let bench = Bench { args, store };
     let mut round_trips = bench.round_trips("before").await?;
-    let flood = bench.flood().await?;
+    let flood = bench.rounds("flood", bench.trial().await?).await?;
     let paced = bench.rounds("paced", bench.paced()).await?;
     round_trips.extend(bench.round_trips("after").await?);
     Ok(Report::new(args, store, round_trips, &flood, &paced))
 }
+
+type Round = Vec<(Layer, Outcome)>;
 
 struct Bench<'a> {
     args: &'a Arc<Args>,
@@ -86,48 +88,46 @@ impl Bench<'_> {
         Ok(job)
     }
 
-    /// Runs all rounds of the flood, again with a larger flood if a run was too short.
-    async fn flood(&self) -> Result<Rounds, Failure> {
-        let least = self.args.seconds.as_f64();
-        let mut job = self.trial().await?;
-        let mut tries = 1;
-        loop {
-            let rounds = self.rounds("flood", job.clone()).await?;
-            let shortest = rounds.shortest_seconds();
-            if shortest >= least {
-                return Ok(rounds);
-            }
-            if tries == MAX_TRIES {
-                return Err(Failure::runtime(format!(
-                    "a run lasted {shortest:.2} s where {least} s were asked for, however large it was made: the store \
-                     gets faster meanwhile; try again when it is at rest"
-                )));
-            }
-            tries += 1;
-            self.say(&format!("a run lasted {shortest:.2} s only; once more with a larger flood"));
-            job.messages = self.whole_batches(job.messages as f64 * least / shortest * MARGIN);
-        }
-    }
-
-    /// Runs all rounds of a job. Each round begins with the next layer.
-    async fn rounds(&self, name: &str, job: Job) -> Result<Rounds, Failure> {
+    /// Runs all rounds of a job.
+    async fn rounds(&self, name: &str, mut job: Job) -> Result<Rounds, Failure> {
         let mut outcomes: [Vec<Outcome>; Layer::COUNT] = Default::default();
         for round in 0..usize::from(self.args.rounds) {
-            let layers = Layer::ALL.len();
-            for layer in (0..layers).map(|i| Layer::ALL[(round + i) % layers]) {
-                let outcome = self.carry(layer, &job).await?;
-                if layer.has_figures() {
-                    self.say(&format!(
-                        "{name}, round {}: {}, {}",
-                        round + 1,
-                        layer.name(),
-                        in_words(&outcome)
-                    ));
-                }
+            for (layer, outcome) in self.long_round(name, round, &mut job).await? {
                 outcomes[layer as usize].push(outcome);
             }
         }
         Ok(Rounds { job, outcomes })
+    }
+
+    /// Runs a round, again with a larger flood if a run was too short. Later rounds keep that size.
+    async fn long_round(&self, name: &str, round: usize, job: &mut Job) -> Result<Round, Failure> {
+        let least = self.args.seconds.as_f64();
+        for _ in 0..MAX_TRIES {
+            let runs = self.round(name, round, job).await?;
+            let shortest = runs.iter().map(|(_, run)| run.seconds).fold(f64::INFINITY, f64::min);
+            if job.is_paced || shortest >= least {
+                return Ok(runs);
+            }
+            self.say(&format!("a run lasted {shortest:.2} s only; once more with a larger flood"));
+            job.messages = self.whole_batches(job.messages as f64 * least / shortest * MARGIN);
+        }
+        Err(Failure::runtime(format!(
+            "a run was shorter than {least} s, however large it was made: the store gets faster meanwhile; try again \
+             when it is at rest"
+        )))
+    }
+
+    /// Runs each layer once. Each round begins with the next one.
+    async fn round(&self, name: &str, round: usize, job: &Job) -> Result<Round, Failure> {
+        let mut runs = Vec::new();
+        for layer in Layer::ALL.into_iter().cycle().skip(round).take(Layer::COUNT) {
+            let outcome = self.carry(layer, job).await?;
+            if layer.has_figures() {
+                self.say(&format!("{name}, round {}: {}, {}", round + 1, layer.name(), in_words(&outcome)));
+            }
+            runs.push((layer, outcome));
+        }
+        Ok(runs)
     }
 
     /// Runs a layer once, in a directory that has nothing but the marker before and is empty afterwards.
