@@ -101,7 +101,7 @@ docs:
 figures *parts="":
     python=$(scripts/python-env.sh target/venv playwright==1.66.1 axe-playwright-python==0.1.8) && "$python" scripts/figures.py {{parts}}
 
-# What the queue costs over plain requests, on the store that the environment names; rewrites docs/layers.md
+# What the queue costs over plain requests, on the store that the environment names; rewrites docs/layers.md. --rounds 6 or more gives intervals
 layers *flags="":
     RUSTFLAGS= cargo run --release --config benches/layers/optimized.toml -p s3mq-layers -- --page docs/layers.md {{flags}}
 

@@ -116,8 +116,12 @@ impl PairedRatio {
         let sorted = sorted(std::iter::zip(upper, lower).map(ratio).collect::<Option<_>>()?);
         // The sign test: the number of rounds below the true median is binomial, whatever their distribution.
         let below = Binomial::new(0.5, sorted.len() as u64).ok()?;
-        let outside = (0..sorted.len()).take_while(|count| below.cdf(*count as u64) <= 0.025).last()?;
-        Some(Self { median: median(&sorted), low: sorted[outside], high: sorted[sorted.len() - 1 - outside] })
+        let excluded = (0..sorted.len()).take_while(|count| below.cdf(*count as u64) <= 0.025).last()?;
+        Some(Self {
+            median: median(&sorted),
+            low: sorted[excluded],
+            high: sorted[sorted.len() - 1 - excluded],
+        })
     }
 }
 

@@ -68,7 +68,7 @@ struct Args {
     #[arg(long, value_name = "SECONDS", default_value = "5")]
     seconds: Seconds,
 
-    /// Rounds; with a single one nothing can be told apart, and from six on ratios have a confidence interval
+    /// Rounds; six or more give each ratio a confidence interval
     #[arg(long, value_name = "COUNT", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..))]
     rounds: u16,
 

@@ -51,7 +51,7 @@ pub(super) fn tables(report: &Report) -> String {
     text +=
         &table("Median (best to worst round); `*` is store-bound:", &format!("| layer | {COLUMNS}"), layers);
     text += &table(
-        "One layer as a multiple of another; `*` where both are store-bound:",
+        "One layer as a multiple of another (95 % confidence interval); `*` where both are store-bound:",
         &format!("| | {COLUMNS}"),
         pairs,
     );
