@@ -193,15 +193,17 @@ async fn a_put_that_lost_to_its_hedge_writes_no_file_of_the_table() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_lists_only_if_notifications_fail() {
     let held_back = "[[rule]]\nmethod = 'LIST'\nkey = 'queue/batches/'\naction = 'stall'";
-    let began = std::time::Instant::now();
+    let mut failed = Vec::new();
     // A leader also lists for a producer that is late, and on a busy machine all may be.
-    loop {
-        let (notified, listing) = (commits_and_lists(None).await, commits_and_lists(Some(held_back)).await);
-        if notified.0.max(listing.0) < 80 && notified.1 + 15 < listing.1 {
-            break;
+    for _ in 0..5 {
+        let (commits, lists) = commits_and_lists(None).await;
+        let (commits_unnotified, lists_unnotified) = commits_and_lists(Some(held_back)).await;
+        if commits.max(commits_unnotified) < 80 && lists + 15 < lists_unnotified {
+            return;
         }
-        assert!(began.elapsed() < 5 * DEADLINE, "{notified:?} against {listing:?}");
+        failed.push([(commits, lists), (commits_unnotified, lists_unnotified)]);
     }
+    panic!("commits and LISTs, with notifications and without: {failed:?}");
 }
 
 /// What three producers need to commit 40 batches each.
