@@ -33,7 +33,7 @@ impl Seen {
 
 impl Watch {
     /// For a lease that nobody holds now. Whoever is found to hold it next is alive, and isn't waited for.
-    pub(crate) fn of_free_lease() -> Self {
+    pub(crate) fn from_free_lease() -> Self {
         Self(Some(Seen::now(None)))
     }
 

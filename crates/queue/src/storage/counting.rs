@@ -113,7 +113,7 @@ async fn inspect_response(
     let status = parts.status.as_u16();
     let mut outcome = match is_listing || status >= 300 {
         true => Outcome::of(status, header, &body),
-        false => Outcome::of_deletion(status, &body),
+        false => Outcome::from_deletion(status, &body),
     };
     if is_listing && parts.status.is_success() && outcome.code.is_some() {
         parts.status = match outcome.is_temporary() {

@@ -105,18 +105,18 @@ impl Outcome {
 
     /// The outcome of a DeleteObjects request, from its answer (`DeleteResult`). If several keys failed, a permanent error
     /// takes precedence over a temporary one. A key that didn't exist counts as deleted.
-    pub(super) fn of_deletion(status: u16, body: &[u8]) -> Self {
+    pub(super) fn from_deletion(status: u16, body: &[u8]) -> Self {
         let body = String::from_utf8_lossy(body);
-        let Some(errors) = ErrorBody::of_deletion(&body) else {
-            return Self::of_error(status, ErrorBody::of(&body));
+        let Some(errors) = ErrorBody::from_deletion(&body) else {
+            return Self::from_error(status, ErrorBody::of(&body));
         };
-        let errors = errors.into_iter().map(|error| Self::of_error(status, error));
+        let errors = errors.into_iter().map(|error| Self::from_error(status, error));
         let errors = errors.filter(|error| error.code.as_deref() != Some("NoSuchKey"));
         let done = Self { status: Some(status), is_deleted: true, ..Self::default() };
         errors.min_by_key(Self::is_temporary).unwrap_or(done)
     }
 
-    fn of_error(status: u16, ErrorBody { code, message, region }: ErrorBody) -> Self {
+    fn from_error(status: u16, ErrorBody { code, message, region }: ErrorBody) -> Self {
         let [code, message, region] = [code, message, region].map(|text| text.as_deref().map(compact));
         Self { status: Some(status), code, message, region, ..Self::default() }
     }
@@ -143,7 +143,7 @@ impl Outcome {
         let date = header("date").and_then(|date| httpdate::parse_http_date(date).ok());
         let date_seconds =
             date.and_then(|date| date.duration_since(UNIX_EPOCH).ok()).map(|date| date.as_secs() as i64);
-        let error = Self::of_error(status, ErrorBody::of(&body));
+        let error = Self::from_error(status, ErrorBody::of(&body));
         let region = header("x-amz-bucket-region").map(compact).or(error.region);
         Self {
             region: region.filter(|region| !region.is_empty()),

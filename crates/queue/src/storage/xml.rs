@@ -20,7 +20,7 @@ impl ErrorBody {
     }
 
     /// The errors of single keys; `None` unless `body` is a whole `<DeleteResult>`.
-    pub(super) fn of_deletion(body: &str) -> Option<Vec<Self>> {
+    pub(super) fn from_deletion(body: &str) -> Option<Vec<Self>> {
         #[derive(Deserialize)]
         enum Answer {
             DeleteResult {
@@ -47,7 +47,7 @@ mod tests {
     #[test]
     fn only_a_whole_result_counts_as_a_deletion() {
         let keys = "<Error><Code>SlowDown</Code></Error><Deleted><Key>a</Key></Deleted>".repeat(2);
-        let count = |body: &str| ErrorBody::of_deletion(body).map(|errors| errors.len());
+        let count = |body: &str| ErrorBody::from_deletion(body).map(|errors| errors.len());
         assert_eq!(count(&format!("<?xml version='1.0'?><DeleteResult>{keys}</DeleteResult>")), Some(2));
         assert_eq!(count(&format!("<DeleteResult>{keys}")), None);
         assert_eq!(count("<Error><Code>InternalError</Code></Error>"), None);

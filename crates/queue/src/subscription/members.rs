@@ -211,7 +211,7 @@ impl MemberTask {
         let object = cursor_object(lake, name);
         let Some((record, version)) = object.read().await?.filter(|(record, _)| record.holder.is_some())
         else {
-            self.watch = Watch::of_free_lease();
+            self.watch = Watch::from_free_lease();
             return Ok(None);
         };
         let is_held = self.watch.time_left(&object, &record, &version).await? != Some(Duration::ZERO);
