@@ -1,5 +1,5 @@
 //! The low-level API as it was released: frozen options and errors, and wrappers that convert to and from the private ones.
-//! The rest of the crate doesn't use it.
+//! ARCHITECTURE.md names the two places where the rest of the crate depends on it.
 
 /// Makes `Self` of the listed fields of a struct, and of what follows the semicolon.
 macro_rules! with_fields {
