@@ -67,7 +67,9 @@ fn credentials_that_expire_in_the_middle_of_a_run_end_it_at_once_by_name() {
             ],
         );
         // Beside it, at most that the table couldn't be deleted; and nothing of what AWS alone has.
-        let lines = finished.complaints().len();
+        // Whether a renewal of the lock falls due before the end depends on the machine's speed.
+        let is_of_renewal = |line: &str| line.contains(".s3mq-bench.lock could not be renewed");
+        let lines = finished.complaints().iter().filter(|line| !is_of_renewal(line)).count();
         finished.check(lines <= 2 && !finished.stderr.contains("SSO"), format_args!("{lines} lines"));
     });
 }
