@@ -15,10 +15,11 @@ use s3mq_clock::Anchor;
 use s3mq_queue::{ConsumerOptions, Poll, ProducerOptions};
 
 /// What carries the messages, from the lowest layer up.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "snake_case")]
+#[value(rename_all = "snake_case")]
 pub(super) enum Layer {
-    /// A plain loop over the AWS SDK.
+    /// A plain loop over the AWS SDK, which only `just layers` optimizes.
     RawSdk,
     /// The same loop over `object_store`, the client that the queue uses.
     Raw,
@@ -26,7 +27,7 @@ pub(super) enum Layer {
     Queue,
     /// The producer and the consumer role.
     Service,
-    /// The loop of [`Self::Queue`], with a reader that has an exclusive subscription and acknowledges every batch.
+    /// The queue's loop, with a reader that has an exclusive subscription and acknowledges every batch.
     Exclusive,
     /// The same with a key-shared subscription. Each message has one of 64 keys.
     KeyShared,

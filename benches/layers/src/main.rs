@@ -72,6 +72,11 @@ struct Args {
     #[arg(long, value_name = "COUNT", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..))]
     rounds: u16,
 
+    /// Measure only these layers, separated by commas, and compare the pairs of docs/layers.md among them. Needs --output,
+    /// and leaves the page as it is
+    #[arg(long, value_name = "LAYER", value_delimiter = ',', requires = "output", conflicts_with = "stored")]
+    only: Vec<Layer>,
+
     /// Pause of all readers after asking for something that isn't there yet
     #[arg(long, value_name = "MS", default_value_t = 1, value_parser = parse_ms)]
     poll_interval_ms: u64,
@@ -117,7 +122,7 @@ async fn run(args: Args) -> Result<Exit, Failure> {
     args.check()?;
     // Checks the files first, so that a failure doesn't come after minutes of measuring.
     let mut page = None;
-    if let Some(path) = &args.page {
+    if let Some(path) = args.page.as_ref().filter(|_| args.only.is_empty()) {
         page = Some((path, given_file::read("--page", path, page::around_the_tables)?));
         prepare_file(path).map_err(|error| cannot_use("--page", path, &error))?;
     }
@@ -162,7 +167,7 @@ async fn measure_and_store(args: &Arc<Args>) -> Result<Report, Failure> {
     Ok(report)
 }
 
-/// Measures all layers while it holds the lock of the prefix. The objects are deleted afterwards, unless a layer fails or
+/// Measures the layers while it holds the lock of the prefix. The objects are deleted afterwards, unless a layer fails or
 /// the run is interrupted.
 async fn measure(args: &Arc<Args>, config: Config, stop: CancellationToken) -> Result<Report, Failure> {
     let connecting = storage::connect(config.clone(), &args.prefix, args.storage.create_bucket, |_| {});
@@ -190,6 +195,11 @@ impl Args {
         self.storage.backend() == BackendArg::Embedded
     }
 
+    /// The layers to measure, from the lowest up.
+    fn layers(&self) -> Vec<Layer> {
+        Layer::ALL.into_iter().filter(|layer| self.only.is_empty() || self.only.contains(layer)).collect()
+    }
+
     fn commit_interval(&self) -> Duration {
         Duration::from_millis(self.autocommit_duration_ms)
     }
@@ -203,9 +213,14 @@ impl Args {
         self.seconds.as_duration() / 10
     }
 
-    /// Refuses messages of an invalid size, batches that the roles would split and the plain loops wouldn't, and options of
-    /// another store together with the embedded one.
+    /// Refuses a layer without figures, messages of an invalid size, batches that the roles would split and the plain loops
+    /// wouldn't, and options of another store together with the embedded one.
     fn check(&self) -> Result<(), Failure> {
+        if !self.only.iter().all(|layer| layer.has_figures()) {
+            return Err(Failure::usage(
+                "--only raw_sdk needs an optimized AWS SDK; run it with `just layers`",
+            ));
+        }
         self.message.size().map_err(Failure::usage)?;
         let in_an_interval = self.rate.per_second() * self.commit_interval().as_secs_f64();
         for (flags, messages) in [

@@ -44,17 +44,20 @@ pub(super) fn tables(report: &Report) -> String {
         format!("| {request} | {body_bytes} | {p50s} | {p99s} |")
     });
     let mut text = format!("\n{}\n\n", describe(report));
-    if report.layers.iter().all(|row| row.layer != Layer::RawSdk) {
-        text +=
-            "`raw_sdk` is left out, since this build doesn't optimize the AWS SDK; `just layers` does.\n\n";
+    // Where other layers are missing too, `--only` has left them out.
+    let missing = Layer::ALL.into_iter().filter(|layer| report.layers.iter().all(|row| row.layer != *layer));
+    if missing.eq([Layer::RawSdk]) {
+        text += "`raw_sdk` is left out; it needs the optimized AWS SDK of `just layers`.\n\n";
     }
     text +=
         &table("Median (best to worst round); `*` is store-bound:", &format!("| layer | {COLUMNS}"), layers);
-    text += &table(
-        "One layer as a multiple of another (95 % confidence interval); `*` where both are store-bound:",
-        &format!("| | {COLUMNS}"),
-        pairs,
-    );
+    if !report.comparisons.is_empty() {
+        text += &table(
+            "One layer as a multiple of another (95 % confidence interval); `*` where both are store-bound:",
+            &format!("| | {COLUMNS}"),
+            pairs,
+        );
+    }
     text += &table(
         "The store's own round trips, one at a time, before and after the rounds:",
         "| request | body, bytes | p50 before, ms | p50 after, ms | p99 before, ms | p99 after, ms |",
@@ -140,6 +143,18 @@ mod tests {
     fn the_committed_page_shows_the_committed_results() {
         let page = committed("docs/layers.md");
         assert!(anew(&page, &report()) == page, "run `just layers --stored`");
+        for layer in Layer::ALL.into_iter().filter(|layer| *layer != Layer::RawSdk) {
+            assert!(report().layers.iter().any(|row| row.layer == layer), "no {layer:?}");
+        }
+    }
+
+    #[test]
+    fn a_single_layer_has_no_table_of_multiples() {
+        let mut report = Report { comparisons: Vec::new(), ..report() };
+        report.layers.retain(|row| row.layer == Layer::Queue);
+        let tables = tables(&report);
+        assert!(tables.contains("| `queue` |"), "{tables}");
+        assert!(!tables.contains("multiple") && !tables.contains("raw_sdk"), "{tables}");
     }
 
     #[test]

@@ -18,9 +18,9 @@ pub(super) struct Report {
     pub(super) store_server: Option<String>,
     pub(super) job: JobInfo,
     pub(super) round_trip: Vec<RoundTripRow>,
-    /// A row for each layer and metric, in their order.
+    /// A row for each measured layer and metric, in their order.
     pub(super) layers: Vec<Row>,
-    /// A row for each pair of layers and metric, in their order.
+    /// A row for each pair of measured layers and metric, in their order.
     pub(super) comparisons: Vec<Comparison>,
 }
 
@@ -112,11 +112,11 @@ impl Report {
                 _ => (median > 0.0).then(|| small_us / median),
             })
         };
-        let layers = Layer::ALL.map(|layer| Metric::ALL.map(|metric| row(layer, metric)));
-        let compare_all = |(upper, lower): (Layer, Layer)| {
-            let (upper, lower) = (&layers[upper as usize], &layers[lower as usize]);
-            std::iter::zip(upper, lower).map(|(upper, lower)| Comparison::new(upper, lower))
-        };
+        let layers = args.layers().into_iter().filter(|layer| layer.has_figures());
+        let layers: Vec<_> = layers.flat_map(|layer| Metric::ALL.map(|metric| row(layer, metric))).collect();
+        let rows = |layer: Layer| layers.iter().filter(move |row| row.layer == layer);
+        let pairs = PAIRS.into_iter().flat_map(|(upper, lower)| rows(upper).zip(rows(lower)));
+        let comparisons = pairs.map(|(upper, lower)| Comparison::new(upper, lower)).collect();
         Self {
             build: Build {
                 version: VERSION.to_owned(),
@@ -148,12 +148,8 @@ impl Report {
                 max_batches_ahead: flood.job.max_ahead(),
             },
             round_trip,
-            comparisons: PAIRS
-                .into_iter()
-                .filter(|(upper, _)| upper.has_figures())
-                .flat_map(compare_all)
-                .collect(),
-            layers: layers.into_iter().flatten().filter(|row| row.layer.has_figures()).collect(),
+            layers,
+            comparisons,
         }
     }
 }

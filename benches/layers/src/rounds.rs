@@ -25,7 +25,7 @@ const MARGIN: f64 = 1.2;
 /// How often a round of the flood is tried, each time with more messages, if its runs are too short.
 const MAX_TRIES: usize = 5;
 
-/// Measures all layers on `store`, which has passed its preflight.
+/// Measures the layers on `store`, which has passed its preflight.
 pub(super) async fn measure(args: &Arc<Args>, store: &Store) -> Result<Report, Failure> {
     let bench = Bench { args, store };
     let mut round_trips = bench.round_trips("before").await?;
@@ -71,7 +71,7 @@ impl Bench<'_> {
     async fn trial(&self) -> Result<Job, Failure> {
         let least = self.args.seconds.as_f64();
         let mut fastest = 0f64;
-        for layer in Layer::ALL {
+        for layer in self.args.layers() {
             let mut job = self.job(false, TRIAL_BATCHES * self.args.batch_messages);
             let outcome = loop {
                 let outcome = self.carry(layer, &job).await?;
@@ -119,8 +119,8 @@ impl Bench<'_> {
 
     /// Runs each layer once. Each round begins with the next one.
     async fn round(&self, name: &str, round: usize, job: &Job) -> Result<Round, Failure> {
-        let mut runs = Vec::new();
-        for layer in Layer::ALL.into_iter().cycle().skip(round).take(Layer::COUNT) {
+        let (layers, mut runs) = (self.args.layers(), Vec::new());
+        for &layer in layers.iter().cycle().skip(round).take(layers.len()) {
             let outcome = self.carry(layer, job).await?;
             if layer.has_figures() {
                 self.say(&format!("{name}, round {}: {}, {}", round + 1, layer.name(), in_words(&outcome)));

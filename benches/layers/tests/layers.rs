@@ -106,6 +106,29 @@ fn every_layer_has_every_figure_and_every_pair_its_verdict() {
     assert!(whole_batches, "{job}");
 }
 
+#[test]
+fn only_the_chosen_layers_are_measured_and_compared() {
+    let mut layers = Layers::new(&format!("{SMALL} --s3-backend embedded --only service,queue,service"));
+    fs::write(layers.directory.path().join("page.md"), "as it was").unwrap();
+    layers.command.arg("--page=page.md");
+    layers.run(0);
+    assert_eq!(layers.read("page.md"), "as it was");
+    let results = layers.results();
+    let column = |table: &str, field: &str| {
+        Vec::from_iter(results[table].as_array().unwrap().iter().map(|row| row[field].as_str().unwrap()))
+    };
+    let (queue, service) = (["queue"; METRICS.len()], ["service"; METRICS.len()]);
+    assert_eq!(column("layers", "layer"), [queue, service].concat());
+    assert_eq!(column("comparisons", "upper"), service);
+    assert_eq!(column("comparisons", "lower"), queue);
+
+    let error = Layers::new(&format!("{SMALL} --s3-backend embedded --only raw_sdk")).run(2);
+    assert!(error.contains("`just layers`"), "{error}");
+    // The default is the file of the published results.
+    let error = Layers::new("--rounds 1 --seconds 0.2 --s3-backend embedded --only queue").run(2);
+    assert!(error.contains("--output"), "{error}");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn only_its_own_objects_are_deleted_and_the_page_is_rewritten() {
     let server = Server::start(s3mq_server::Config::in_memory("s3mq")).await.unwrap();
