@@ -36,7 +36,7 @@ pub enum StartAt {
     /// With this version.
     Version(u64),
     /// With the first version that was committed at this time or later; after the latest one if there is none yet. It may begin
-    /// too early, by a second and the disagreement of the clocks.
+    /// too early, by two seconds and the disagreement of the clocks.
     Time(SystemTime),
     /// The same for the time this long ago, by the store's clock.
     Age(Duration),

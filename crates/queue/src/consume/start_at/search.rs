@@ -1,9 +1,9 @@
 //! Finds the version of a time.
 //!
 //! An entry has two times. Its writer's survives a copy of the table, but is from before the PUT, and that clock may be wrong.
-//! The store's is of one clock, but has whole seconds. An entry counts from the end of the store's second, or from its
-//! writer's time if that is later, so that nothing is missed. A writer whose clock is fast puts the times out of order, so
-//! the search looks back from what it found.
+//! The store's is of one clock, but has whole seconds. Some stores also date an object by the beginning of its PUT. So an
+//! entry counts from two seconds after the store's time, or from its writer's time if that is later. A writer whose clock is
+//! fast puts the times out of order, so the search looks back from what it found.
 
 use futures::future::BoxFuture;
 
@@ -101,9 +101,9 @@ fn stamp_ms(read: &ReadEntry) -> Option<i64> {
     read.parse().ok()??.committed_ms
 }
 
-/// The latest time at which the store may have received an entry.
+/// The latest time at which an entry may have become readable: the end of the store's second, and a second for its PUT.
 fn stored_by_ms(read: &ReadEntry) -> i64 {
-    read.written_ms + 999
+    read.written_ms + 1_999
 }
 
 /// A store's time that is later than any clock's skew explains is that of a copy.

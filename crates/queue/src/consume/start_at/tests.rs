@@ -79,8 +79,8 @@ async fn a_slow_clock_or_none_is_replaced_by_the_stores() {
 
 #[test]
 fn an_entry_counts_from_no_earlier_than_the_store_received_it() {
-    // The store's time, of which an answer has the whole seconds.
-    let received_ms = LONG_AGO_MS + 900;
+    // The store dates the entry by the whole second in which its PUT began. The PUT ended in the next second.
+    let received_ms = LONG_AGO_MS + 1_900;
     for ahead_ms in [-899_000, -1_000, -300, -50, 0, 50, 5_000] {
         let entry = serde_json::json!({ "commitInfo": { "timestamp": received_ms + ahead_ms } }).to_string();
         let asked = tokio::time::Instant::now();
