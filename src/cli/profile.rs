@@ -92,7 +92,7 @@ async fn describe(args: Args) -> Result<Exit, Failure> {
 fn reserve(path: &Path) -> Result<NamedTempFile, Failure> {
     let wrong = |problem: &dyn std::fmt::Display| cannot_use("--save-payloads", path, problem);
     if path.symlink_metadata().is_ok() {
-        return Err(wrong(&"it exists; delete it, or name another file"));
+        return Err(wrong(&"it exists; name another file"));
     }
     let directory = path.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."));
     NamedTempFile::new_in(directory).map_err(|error| wrong(&format!("cannot write there: {}", error.kind())))

@@ -64,7 +64,7 @@ pub(crate) enum CoreError {
     Obstructed { obstacle: Obstacle, action: &'static str, place: String, reason: String },
     #[error("the table at {0} was not created by s3mq")]
     ForeignTable(String),
-    #[error("{place} has {foreign}; delete them if they are of no use, or use another place")]
+    #[error("{place} has {foreign}; use another place")]
     Foreign { place: String, foreign: Foreign },
     #[error("the log has a gap: {} missing, while {next} exists; some writer or cleanup lost messages", versions(.missing))]
     Gap { missing: RangeInclusive<u64>, next: u64 },

@@ -158,7 +158,7 @@ async fn tidy(table: &Lake, grace: &mut Duration) {
         Ok(Err(error)) => tracing::warn!("objects are left below {place}: {error}"),
         Err(_) => {
             tracing::warn!(
-                "objects are left below {place}: the store took longer than {} s; `s3mq clean` removes them",
+                "objects are left below {place}: the store took longer than {} s; `s3mq clean --lake-path {place}` removes them",
                 TIDY_GRACE.as_secs()
             );
         }

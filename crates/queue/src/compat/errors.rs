@@ -90,7 +90,7 @@ pub enum QueueError {
     #[error("the table at {0} was not created by s3mq")]
     ForeignTable(String),
     /// There are objects that s3mq didn't make in a place where it would write and delete its own.
-    #[error("{place} has {foreign}; delete them if they are of no use, or use another place")]
+    #[error("{place} has {foreign}; use another place")]
     Foreign {
         /// Which prefix.
         place: String,

@@ -253,10 +253,12 @@ impl Fetch {
         }
     }
 
-    /// The error for a GET that failed. MinIO answers 503 for ever for an object that has rotted on its disks.
+    /// The error for a GET that failed. MinIO answers 503 for ever for an object that has rotted on its disks, but also for
+    /// an intact object whose drives are offline. So the error must not advise deleting the file.
     async fn explain(&mut self, key: &Path, error: object_store::Error) -> CoreError {
-        let is_refused = RequestFailed::among_causes(&error)
-            .is_some_and(|failed| failed.is_retryable && failed.outcome.status >= Some(500));
+        let is_refused = RequestFailed::among_causes(&error).is_some_and(|failed| {
+            failed.is_retryable && failed.outcome.status >= Some(500) && !failed.outcome.is_throttled()
+        });
         let entry = tokio::time::timeout(LAST_LOOK, self.lake.read_entry(self.next.version));
         if !is_refused || !matches!(entry.await, Ok(Ok(_))) {
             return self.lake.failed_file(key, &error);
@@ -265,8 +267,8 @@ impl Fetch {
             cause: Cause::Other,
             what: format!("GET of data file {}", self.lake.describe_key(key)),
             detail: format!(
-                "{}; other objects can be read, so if that lasts, restore the file, or delete it to have its messages \
-                 skipped and reported as lost",
+                "{}; the log can be read and nothing was skipped, so check the store's health and start again \
+                 (docs/losses.md)",
                 one_line(&error)
             ),
         }

@@ -99,7 +99,7 @@ impl Outcome {
     }
 
     /// Whether the store throttled the request.
-    pub(super) fn is_throttled(&self) -> bool {
+    pub(crate) fn is_throttled(&self) -> bool {
         self.status == Some(429) || self.code.as_deref().is_some_and(|code| THROTTLING_CODES.contains(&code))
     }
 

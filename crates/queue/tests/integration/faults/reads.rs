@@ -41,12 +41,14 @@ async fn a_file_that_is_refused_while_others_come_is_named() {
     assert!(matches!(error, QueueError::Request { .. }), "{error}");
     let text = error.to_string();
     assert!(text.starts_with("GET of data file s3://s3mq/queue/part-") && text.contains("500"), "{text}");
-    assert!(text.contains("restore the file, or delete it"), "{text}");
+    assert!(text.contains("check the store's health"), "{text}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_a_file_that_fails_on_the_stores_side_is_advised_to_be_deleted() {
-    for (status, is_advised) in [("503\ncode = 'SlowDownRead'", true), ("403", false)] {
+async fn no_failure_of_the_store_advises_deleting_a_file() {
+    for (status, blames_the_store) in
+        [("503\ncode = 'SlowDownRead'", true), ("503\ncode = 'SlowDown'", false), ("403", false)]
+    {
         let rules =
             format!("[[rule]]\nmethod = 'GET'\nkey = '*.parquet'\naction = 'status'\nstatus = {status}");
         let faulty = Faulty::with_timeouts(&rules, Duration::from_secs(2), Duration::from_secs(2)).await;
@@ -55,7 +57,8 @@ async fn only_a_file_that_fails_on_the_stores_side_is_advised_to_be_deleted() {
         let poll = Poll::Fixed { interval: Duration::from_secs(3_600) };
         let mut consumer = Consumer::open(&faulty.lake, ConsumerOptions { poll, ..options() }).await.unwrap();
         let text = error_of(&mut consumer).await.to_string();
-        assert!(text.contains("s3://s3mq/queue/part-") && text.contains("delete it") == is_advised, "{text}");
+        assert!(text.contains("s3://s3mq/queue/part-") && !text.contains("delete"), "{text}");
+        assert_eq!(text.contains("the store's health"), blames_the_store, "{text}");
     }
 }
 
