@@ -93,6 +93,11 @@ impl Outcome {
         self.status == Some(404) && !is_s3s
     }
 
+    /// Whether this is a 404 that doesn't prove an object's absence, such as a gateway's or one with `NoSuchBucket`.
+    pub(super) fn is_unproven_404(&self) -> bool {
+        self.status == Some(404) && self.code.as_deref() != Some(NO_SUCH_KEY) && !self.is_of_kms()
+    }
+
     /// Whether the bucket or the store is full.
     pub(super) fn is_full(&self) -> bool {
         self.status == Some(507) || self.code.as_deref().is_some_and(|code| FULL_CODES.contains(&code))

@@ -170,15 +170,19 @@ impl RetryingStore {
                     self.state.window.throttled(sent);
                 }
                 let Err(error) = result else { return Some(result) };
+                let reads_as_absent =
+                    matches!((method, &error), ("GET" | "HEAD", object_store::Error::NotFound { .. }));
+                let is_doubtful_404 =
+                    outcome.is_foreign_404() || (reads_as_absent && outcome.is_unproven_404());
                 let is_retryable = is_retryable(method, &error, &outcome)
-                    || (outcome.is_foreign_404()
+                    || (is_doubtful_404
                         && (self.has_succeeded.load(Relaxed) || tried.elapsed() < FIRST_404S));
                 last = outcome;
                 if is_retryable && tried.elapsed() <= self.config.retry_timeout {
                     backoff.pause(MAX_BACKOFF).await;
                     return None;
                 }
-                let is_no_answer = is_retryable || last.is_of_kms() || last.is_foreign_404();
+                let is_no_answer = is_retryable || last.is_of_kms() || is_doubtful_404;
                 Some(Err(wrapped(error, is_no_answer, |error| {
                     let is_timed_out = is_timeout(error);
                     let advice = if is_timed_out {
@@ -192,8 +196,11 @@ impl RetryingStore {
                             format!("the store answers {status}, {}", last.code_and_message())
                         }
                         _ if last.is_foreign_404() => {
-                            "a 404 that is not the store's; check the endpoint and any gateway before it"
-                                .to_owned()
+                            let code =
+                                last.code.as_ref().map(|code| format!(" ({code})")).unwrap_or_default();
+                            format!(
+                                "a 404 that is not the store's{code}; check the endpoint and any gateway before it"
+                            )
                         }
                         (Some(_), false) if last.code.is_some() || last.is_denied() => {
                             refusal(method, &last, self.config.is_directory_bucket())

@@ -29,14 +29,6 @@ pub(crate) fn poll_options() -> GetOptions {
     options
 }
 
-/// Whether the current attempt was answered with a 404 that doesn't prove the object's absence.
-fn is_unproven() -> bool {
-    OUTCOME.with(|noted| {
-        let noted = noted.borrow();
-        noted.status == Some(404) && noted.code.as_deref() != Some(NO_SUCH_KEY) && !noted.is_of_kms()
-    })
-}
-
 impl RetryingStore {
     /// One attempt of a GET or HEAD.
     pub(super) async fn get_or_confirm_absence(&self, key: &Path, options: GetOptions) -> Result<GetResult> {
@@ -46,11 +38,17 @@ impl RetryingStore {
             // Boxed, like the listing below: every GET would otherwise have room for these rare requests.
             answer = Box::pin(self.get(key.clone(), GetOptions::default())).await;
         }
-        if answer.is_err() && is_unproven() {
+        if answer.is_err() && OUTCOME.with(|noted| noted.borrow().is_unproven_404()) {
+            // The listing notes an outcome of its own.
+            let outcome = OUTCOME.with(|noted| noted.borrow().clone());
             let is_absent = !self.state.names_absence.load(Relaxed)
                 && (is_poll || (self.lists_keys() && Box::pin(self.is_unlisted(key)).await?));
-            let code = is_absent.then(|| NO_SUCH_KEY.to_owned());
-            note(Outcome { status: Some(404), code, ..Outcome::default() });
+            note(match is_absent {
+                true => {
+                    Outcome { status: Some(404), code: Some(NO_SUCH_KEY.to_owned()), ..Outcome::default() }
+                }
+                false => outcome,
+            });
         }
         answer
     }

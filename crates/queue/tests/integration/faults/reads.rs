@@ -62,6 +62,21 @@ async fn no_failure_of_the_store_advises_deleting_a_file() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_404_that_proves_no_absence_keeps_the_stores_code() {
+    for code in ["NoRoute", "NoSuchVersion"] {
+        let rules = format!(
+            "[[rule]]\nmethod = 'GET'\nkey = '*.parquet'\naction = 'status'\nstatus = 404\ncode = '{code}'"
+        );
+        let faulty = Faulty::with_timeouts(&rules, Duration::from_secs(2), Duration::from_secs(2)).await;
+        send_each(&faulty.lake, 1).await;
+        let poll = Poll::Fixed { interval: Duration::from_secs(3_600) };
+        let mut consumer = Consumer::open(&faulty.lake, ConsumerOptions { poll, ..options() }).await.unwrap();
+        let text = next(&mut consumer).await.unwrap_err().to_string();
+        assert!(text.contains(code), "{text}");
+    }
+}
+
 /// Six batches, and what comes of them where reads of their files meet these faults; and how many GETs that took.
 async fn files_behind(faults: &str) -> (usize, Vec<LostFile>, u64) {
     let rules = format!("[[rule]]\nmethod = \"GET\"\nkey = \"*.parquet\"\n{faults}\n");
