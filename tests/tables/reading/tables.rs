@@ -7,6 +7,7 @@ use crate::common::streams::*;
 
 on_every_store!(
     columns_may_be_added_while_reading,
+    a_log_of_only_a_checkpoint_is_named_and_left_alone,
     a_change_that_takes_data_away_is_named,
     features_that_we_lack_are_named_at_open_and_while_reading,
     deletion_vectors_that_no_feature_declares_are_refused,
@@ -162,4 +163,19 @@ async fn partitions_that_take_a_column_out_of_the_files_are_refused(store: &Test
     let lake = lake(store, "partitioned-otherwise");
     put(store, &entry(&lake, 0), &table(PLAIN_PROTOCOL, &fields, r#"["day"]"#, "{}")).await;
     assert!(Consumer::open(&lake, options()).await.is_ok());
+}
+
+async fn a_log_of_only_a_checkpoint_is_named_and_left_alone(store: &TestStore) {
+    let lake = lake(store, "lone-checkpoint");
+    send_each(&lake, 1).await;
+    s3mq_queue::make_checkpoint(&lake, 2, Default::default()).await.1.unwrap();
+    clean(store, &lake, 0..3).await;
+    let of_producer = Producer::open(&lake, ProducerOptions::default()).await.unwrap_err();
+    for error in [of_producer, opening_error(&lake).await] {
+        assert!(error.to_string().contains("a checkpoint of version 2 but no entry"), "{error}");
+    }
+    // The error's advice works.
+    put(store, &entry(&lake, 3), r#"{"commitInfo":{}}"#).await;
+    let mut consumer = Consumer::open(&lake, options()).await.unwrap();
+    assert!(matches!(next(&mut consumer).await.unwrap(), Received::Batch(batch) if batch.len() == 10));
 }

@@ -1,7 +1,7 @@
 //! The requests that the queue sends for a table's log and data files.
 
 use std::error::Error;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -121,15 +121,44 @@ impl Lake {
         after: Option<u64>,
         limit: usize,
     ) -> Result<Vec<u64>, CoreError> {
-        let list = || self.list("log", after, limit, version_of_entry);
+        let list = || self.list("log", after, limit, &version_of_entry);
         self.store().again_if_unsorted(list).await
     }
 
     /// The oldest version in the log; `None` if it has none.
     pub(crate) async fn oldest_version(&self) -> Result<Option<u64>, CoreError> {
-        match self.list_versions(None, 1).await?.first() {
-            Some(&listed) => self.first_of_run(listed).await.map(Some),
+        match self.first_listed_version().await? {
+            Some(listed) => self.first_of_run(listed).await.map(Some),
             None => Ok(self.read_entry(0).await?.map(|_| 0)),
+        }
+    }
+
+    /// LISTs the log up to its first entry; `None` if there is no table. Fails if the log has only a checkpoint: other
+    /// clients read such a table, so it must neither be called absent nor get a new version 0.
+    pub(crate) async fn first_listed_version(&self) -> Result<Option<u64>, CoreError> {
+        let checkpoint = OnceLock::new();
+        let noting_checkpoints = |name: &str| {
+            if let Some(version) = version_of_checkpoint(name) {
+                checkpoint.get_or_init(|| version);
+            }
+            version_of_entry(name)
+        };
+        let listed =
+            self.store().again_if_unsorted(|| self.list("log", None, 1, &noting_checkpoints)).await?;
+        match (listed.first(), checkpoint.get()) {
+            // For a table that was already opened, the checkpoint is what its deletion has left.
+            (None, Some(&version)) if self.table_id().is_none() => match self.read_entry(version).await? {
+                Some(_) => Ok(Some(version)),
+                None => Err(CoreError::Unsupported {
+                    action: "open",
+                    place: self.describe(),
+                    reason: format!(
+                        "its log has a checkpoint of version {version} but no entry, and s3mq follows entries; restore \
+                         that version's entry, or commit to the table once with another Delta client"
+                    ),
+                }),
+            },
+            (first, _) => Ok(first.copied()),
         }
     }
 
@@ -143,13 +172,13 @@ impl Lake {
 
     /// LISTs the versions after `after` that have a checkpoint, or a part of one; ascending.
     pub(crate) async fn list_checkpoints(&self, after: Option<u64>) -> Result<Vec<u64>, CoreError> {
-        let list = || self.list("checkpoints", after, usize::MAX, version_of_checkpoint);
+        let list = || self.list("checkpoints", after, usize::MAX, &version_of_checkpoint);
         self.store().again_if_unsorted(list).await
     }
 
     /// LISTs the log up to its first checkpoint.
     pub(crate) async fn oldest_checkpoint(&self) -> Result<Option<u64>, CoreError> {
-        let list = || self.list("checkpoints", None, 1, version_of_checkpoint);
+        let list = || self.list("checkpoints", None, 1, &version_of_checkpoint);
         Ok(self.store().again_if_unsorted(list).await?.first().copied())
     }
 
@@ -158,7 +187,7 @@ impl Lake {
         what: &str,
         after: Option<u64>,
         limit: usize,
-        version_of: fn(&str) -> Option<u64>,
+        version_of: &(dyn Fn(&str) -> Option<u64> + Sync),
     ) -> Result<Vec<u64>, CoreError> {
         let log = self.prefix().child("_delta_log");
         let objects = self.store().objects();

@@ -71,7 +71,7 @@ pub(crate) async fn create_if_absent(
     append_to_existing: bool,
 ) -> Result<(), CoreError> {
     let asked = tokio::time::Instant::now();
-    if !lake.list_versions(None, 1).await?.is_empty() {
+    if lake.first_listed_version().await?.is_some() {
         return Ok(());
     }
     if lake.table_id().is_some() {
