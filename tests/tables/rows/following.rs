@@ -298,6 +298,23 @@ async fn earlier_rows_get_the_latest_schema_only_if_it_has_evolved_from_theirs()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn earlier_rows_follow_the_rename_of_a_partition_column() {
+    let store = &TestStore::embedded().await;
+    let by_first = |columns: &[(&str, &str, &str)]| {
+        let mut action = mapped(columns);
+        action["metaData"]["partitionColumns"] = json!([columns[0].0]);
+        action
+    };
+    let (item, secret) = (("item", "item", "string"), ("secret", "secret", "string"));
+    let mut table = Foreign::new(store, by_first(&[("who", "who", "string"), item, secret])).await;
+    let column = |name| (name, Arc::new(StringArray::from(vec!["tea"])) as ArrayRef);
+    let rows = RecordBatch::try_from_iter(["item", "secret"].map(column)).unwrap();
+    table.add_file(file(&rows, WriterProperties::default()), json!({ "who": "ann" })).await;
+    table.commit(&[by_first(&[("customer", "who", "string"), item])]).await;
+    assert_eq!(receive(store, &table.lake, &[]), [r#"{"customer":"ann","item":"tea"}"#]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_subscription_that_resumes_before_a_new_schema_gets_the_rows_of_each() {
     let store = &TestStore::embedded().await;
     let mut table = Foreign::new(store, plain(&orders())).await;

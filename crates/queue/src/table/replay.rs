@@ -2,13 +2,14 @@
 //! has evolved from theirs. Otherwise they keep their own: by the schema of a table that was overwritten, their values would
 //! come as nulls, and by a wider type, `key_shared` would find other slots for their keys.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde_json::Value;
 
 use super::open::{Opened, protocol_and_metadata_at};
 use super::reading::schema_for_reading;
-use super::schema::{Schema, mapping_mode};
+use super::schema::{Field, Schema, mapping_mode};
 use super::writing::check_columns;
 use crate::data::columns::{Layout, RowLayout};
 use crate::error::CoreError;
@@ -80,19 +81,27 @@ struct Stored {
     is_mapped: bool,
     /// The physical name of each column, and its type unless that is nested.
     columns: Vec<(String, Option<String>)>,
-    partition_columns: Vec<String>,
+    /// The physical names of the partition columns, which a rename keeps.
+    partition_columns: BTreeSet<String>,
 }
 
 impl Stored {
     fn new(rows: RowLayout, protocol: &Protocol, metadata: &Metadata) -> Option<Self> {
         let is_mapped = mapping_mode(protocol, metadata).is_some();
-        let columns = Schema::of(metadata).ok()?.fields.into_iter().map(|field| {
+        let schema = Schema::of(metadata).ok()?;
+        let physical_name = |field: &Field| {
             let physical = field.metadata.get("delta.columnMapping.physicalName").and_then(Value::as_str);
-            let name = physical.filter(|_| is_mapped).unwrap_or(&field.name);
-            (name.to_owned(), field.data_type.as_str().map(str::to_owned))
-        });
-        let partition_columns = metadata.partition_columns.clone();
-        Some(Self { rows, is_mapped, columns: columns.collect(), partition_columns })
+            physical.filter(|_| is_mapped).unwrap_or(&field.name).to_owned()
+        };
+        let column = |field: &Field| (physical_name(field), field.data_type.as_str().map(str::to_owned));
+        let columns = schema.fields.iter().map(column).collect();
+        let partition_columns = metadata
+            .partition_columns
+            .iter()
+            .filter_map(|name| schema.field(name))
+            .map(physical_name)
+            .collect();
+        Some(Self { rows, is_mapped, columns, partition_columns })
     }
 
     fn find(&self, physical_name: &str) -> Option<usize> {
