@@ -58,7 +58,7 @@ impl<'a> Foreign<'a> {
         self.next += 1;
     }
 
-    async fn add_file(&mut self, file: Vec<u8>, partition_values: Value) {
+    pub(super) async fn add_file(&mut self, file: Vec<u8>, partition_values: Value) {
         let path = format!("{}.parquet", self.next);
         let add = json!({
             "path": path, "partitionValues": partition_values, "size": file.len(), "modificationTime": 1, "dataChange": true,
@@ -67,7 +67,7 @@ impl<'a> Foreign<'a> {
         self.commit(&[json!({ "add": add })]).await;
     }
 
-    async fn add(&mut self, schema: &Value, lines: impl IntoIterator<Item = impl AsRef<[u8]>>) {
+    pub(super) async fn add(&mut self, schema: &Value, lines: impl IntoIterator<Item = impl AsRef<[u8]>>) {
         let mut rows = RowBuilder::new(&Schema::from_json(schema.to_string()).unwrap());
         lines.into_iter().for_each(|line| rows.push_json(line.as_ref()).unwrap());
         self.add_file(file(&rows.finish(), WriterProperties::default()), json!({})).await;
@@ -85,7 +85,7 @@ pub(super) fn plain(schema: &Value) -> Value {
     metadata(schema, &[], json!({}))
 }
 
-fn file(rows: &RecordBatch, properties: WriterProperties) -> Vec<u8> {
+pub(super) fn file(rows: &RecordBatch, properties: WriterProperties) -> Vec<u8> {
     let mut writer = ArrowWriter::try_new(Vec::new(), rows.schema(), Some(properties)).unwrap();
     writer.write(rows).unwrap();
     writer.into_inner().unwrap()

@@ -1,6 +1,7 @@
 //! Tables whose messages are rows, with deltalake and DuckDB as judges.
 
 mod following;
+mod foreign_files;
 mod low_level;
 mod queries;
 mod writing;

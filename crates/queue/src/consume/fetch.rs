@@ -33,7 +33,7 @@ const MAX_TRIES: u32 = 4 * LISTED_TRIES;
 /// The timeout of the request that shows whether the store fails for one file only.
 const LAST_LOOK: Duration = Duration::from_secs(2);
 
-/// No data file has more rows. If the log says more, the number of lost rows is unknown.
+/// No data file has more rows. If the log says more, or none at all, the number of lost rows is unknown.
 const MAX_ROWS: u64 = 1 << 40;
 
 /// A data file that is to be fetched and decoded.
@@ -304,7 +304,9 @@ impl Fetch {
 
     fn lost(self, reason: String) -> Received {
         let Add { path, rows, origin, .. } = self.add;
-        let rows = rows.filter(|rows| *rows <= MAX_ROWS).map(|rows| rows.saturating_sub(self.rows_delivered));
+        let rows = rows
+            .filter(|rows| (1..=MAX_ROWS).contains(rows))
+            .map(|rows| rows.saturating_sub(self.rows_delivered));
         let origin = origin.filter(|origin: &Origin| origin.rows <= MAX_ROWS);
         let origin = origin.map(|origin| origin.skip(self.rows_delivered));
         Received::Lost(LostFile {

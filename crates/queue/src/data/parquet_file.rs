@@ -97,7 +97,11 @@ impl Opened {
         // Checked here before any row is decoded, and again for the decoded rows.
         let of_the_file = footer.metadata().file_metadata().num_rows().max(0) as u64;
         let rows = rows.unwrap_or(of_the_file);
-        expect_rows(of_the_file, rows)?;
+        expect_rows(of_the_file, rows).map_err(|problem| problem + ", the number in the log")?;
+        // The Parquet reader yields nothing if the footer's total is 0, whatever the row groups hold.
+        let groups = footer.metadata().row_groups().iter().map(|group| group.num_rows().max(0) as u64);
+        expect_rows(groups.fold(0, u64::saturating_add), rows)
+            .map_err(|problem| problem + ", the number in its footer")?;
         let found = Found::of(layout, &footer);
         let (footer, columns) = match &layout.rows {
             Some(rows) => {
