@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use arrow_array::{ArrayRef, Int64Array, RecordBatch};
+use parquet::file::metadata::KeyValue;
 use parquet::file::properties::WriterProperties;
+use s3mq_queue::rows::{RowBuilder, Schema};
 
 use super::following::{Foreign, file, plain};
 use super::*;
@@ -27,5 +29,34 @@ async fn a_wrong_number_of_rows_is_named() {
             let cause = format!("3 rows instead of 0, the number in {source}): an unknown number");
             assert!(code == 3 && errors.contains(&cause), "{arguments:?}: {code}, {errors}");
         }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_legacy_calendar_of_spark_is_converted_or_named() {
+    let store = &TestStore::embedded().await;
+    let days = json!({ "type": "array", "elementType": "date", "containsNull": true });
+    let schema = fields(&[("days", days), ("at", json!("timestamp"))]);
+    let stored = r#"{"days":["0099-12-30","1500-03-09","1500-03-11",null,"1582-10-14","1582-10-15"],"at":"1000-01-06T12:00:00Z"}"#;
+    let meant = r#"{"days":["0100-01-01","1500-02-28","1500-03-01",null,"1582-10-04","1582-10-15"],"at":"1000-01-01T12:00:00Z"}"#;
+    let mut rows = RowBuilder::new(&Schema::from_json(schema.to_string()).unwrap());
+    rows.push_json(stored.as_bytes()).unwrap();
+    let rows = rows.finish();
+    let legacy = |zone| vec![("version", "3.5.0"), ("legacyDateTime", ""), ("timeZone", zone)];
+    for (footer, expected_code, expected) in [
+        (vec![("version", "3.5.0")], 0, stored),
+        (legacy("Etc/UTC"), 0, meant),
+        (legacy("Europe/Oslo"), 1, "legacy calendar"),
+        (vec![("version", "2.4.8")], 1, "legacy calendar"),
+    ] {
+        let pairs = footer
+            .iter()
+            .map(|&(key, value)| KeyValue::new(format!("org.apache.spark.{key}"), value.to_owned()));
+        let properties = WriterProperties::builder().set_key_value_metadata(Some(pairs.collect())).build();
+        let mut table = Foreign::new(store, plain(&schema)).await;
+        table.add_file(file(&rows, properties), json!({})).await;
+        let (code, output, errors) = s3mq(store, &table.lake, &["receive"], b"");
+        let said = output + &errors;
+        assert!(code == expected_code && said.contains(expected), "{footer:?}: {code}, {said}");
     }
 }

@@ -4,6 +4,7 @@ pub(crate) mod checksum;
 mod decode;
 mod encode;
 mod guard;
+mod legacy_calendar;
 mod merge;
 mod read_rows;
 mod statistics;
@@ -22,6 +23,7 @@ use parquet::file::metadata::ColumnChunkMetaData;
 pub(crate) use self::decode::{Chunk, Data, Decoded, Decoder};
 pub(crate) use self::encode::encode;
 pub use self::encode::{DataCompression, DataEncoding, DataFormat};
+use self::legacy_calendar::LegacyCalendar;
 pub(crate) use self::merge::merge;
 use self::read_rows::{RowReader, with_int96_in_microseconds};
 pub(crate) use self::statistics::statistics_in;
@@ -111,7 +113,11 @@ impl Opened {
             None => (footer, found.all().collect()),
         };
         let columns = ProjectionMask::roots(footer.parquet_schema(), columns);
-        let row_reader = layout.rows.clone().map(|layout| RowReader { layout, partition_values: Vec::new() });
+        let row_reader = layout.rows.clone().map(|layout| RowReader {
+            layout,
+            partition_values: Vec::new(),
+            calendar: LegacyCalendar::of(footer.metadata().file_metadata(), &columns),
+        });
         Ok(Self { file, footer, found, row_reader, columns, rows })
     }
 

@@ -9,7 +9,7 @@ use arrow_select::concat::concat_batches;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use parquet::basic::Type;
 
-use super::{Chunk, Data};
+use super::{Chunk, Data, LegacyCalendar};
 use crate::data::columns::{DUE_US, PartitionValues, RowLayout};
 use crate::data::rows::{Rows, leaves};
 
@@ -20,6 +20,7 @@ const BYTES_A_NULL: u64 = 16;
 pub(super) struct RowReader {
     pub layout: RowLayout,
     pub partition_values: PartitionValues,
+    pub calendar: Option<LegacyCalendar>,
 }
 
 impl RowReader {
@@ -33,6 +34,8 @@ impl RowReader {
 
     /// Fails if the file's values aren't of the table's types.
     pub(super) fn conform(&self, rows: &RecordBatch) -> Result<RecordBatch, String> {
+        let converted = self.calendar.as_ref().map(|calendar| calendar.convert(rows)).transpose()?;
+        let rows = converted.as_ref().unwrap_or(rows);
         self.layout.schema.conform_file(rows, &self.partition_values).map_err(|error| error.to_string())
     }
 
