@@ -52,6 +52,9 @@ pub(super) struct RoleArgs {
     /// Stop when standard input is closed, as the bench's children do when the bench is gone
     #[arg(long, hide = true)]
     pub exit_on_stdin_eof: bool,
+
+    #[arg(skip)]
+    is_in_bench: bool,
 }
 
 impl RoleArgs {
@@ -122,6 +125,8 @@ impl RoleArgs {
         let process = self.begin(&task)?;
         let config = storage.resolve_lake(path)?;
         let needs = if matches!(task, Task::Consumer(_)) { Needs::Read } else { Needs::Write };
+        // A consumer that runs alone may read a real queue, whose dead letters are real too.
+        let writes_test_messages = self.is_in_bench || !matches!(task, Task::Consumer(_));
         // Boxed, since each layer that passes it on would otherwise copy it to the stack.
         let table = Box::pin(async {
             let store = match self.no_preflight {
@@ -132,7 +137,8 @@ impl RoleArgs {
             };
             let watched = store.clone();
             metrics::watch_transport(move || watched.is_awaited());
-            Table::new(&store.with_hedging(!storage.no_hedging), path, storage.flags())
+            let table = Table::new(&store.with_hedging(!storage.no_hedging), path, storage.flags());
+            if writes_test_messages { table.map(Table::for_test_messages) } else { table }
         });
         match task {
             Task::Preload(preload) => {
@@ -185,6 +191,7 @@ pub(super) async fn run_child(role: String) -> Result<Exit, Failure> {
         metrics_listen: None,
         clock_anchor,
         exit_on_stdin_eof: true,
+        is_in_bench: true,
     };
     match &role.info.kafka {
         Some(kafka) => {

@@ -28,6 +28,30 @@ fn what_lies_beside_a_benchs_tables_is_left_alone() {
 }
 
 #[test]
+fn a_real_queue_in_the_place_of_a_rate_is_refused() {
+    let store = Store::start();
+    let stamped = format!("{}.000000 GET /index.html\n", s3mq_clock::wall_us() / 1_000_000);
+    let (send, measure) = ("send", "producer --rate max --messages 5");
+    for (prefix, commands, input) in [
+        ("plain", &[send][..], "order\n"),
+        ("stamped", &[send], &stamped),
+        ("empty", &[send], ""),
+        ("measured-later", &[send, measure], "order\n"),
+        ("measured-first", &[measure, send], "order\n"),
+    ] {
+        for command in commands {
+            store.s3mq(&format!("{command} --lake-path {prefix}/200")).stdin_of(input).run().exits(0);
+        }
+        let before = store.keys();
+        let sweep =
+            "bench --range-start 100 --range-end 200 --range-step 100 --duration 1s --keep-data --prefix";
+        let refused = store.s3mq(sweep).arg(prefix).run();
+        refused.exits(2).complains(&[&format!("s3mq clean --lake-path s3://s3mq/{prefix}/200")]);
+        assert_eq!(store.keys(), before, "{prefix}");
+    }
+}
+
+#[test]
 fn kept_tables_can_be_read_and_do_not_pollute_the_next_run() {
     let store = Store::start();
     store.s3mq(SWEEP).arg("--prefix=kept").arg("--keep-data").run().exits(0);

@@ -9,3 +9,4 @@ mod ownership;
 mod reading;
 mod rows;
 mod snippets;
+mod unmarked;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::process::{Command, Output};
 use std::time::Duration;
 
-use crate::common::streams::{PLAIN_PROTOCOL, add, put, send, table};
+use crate::common::streams::{PLAIN_PROTOCOL, add, producer, put, send, table};
 use crate::common::{TestStore, fresh_path};
 use futures::TryStreamExt;
 use object_store::ObjectStoreExt;
@@ -12,7 +12,7 @@ use object_store::path::Path;
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::{Config, TestRng, TestRunner};
-use s3mq_queue::{Lake, QueueError, empty_directory, mark_directory, refuse_foreign};
+use s3mq_queue::{Batch, Lake, QueueError, empty_directory, mark_directory, refuse_foreign};
 use uuid::Uuid;
 
 on_every_store!(
@@ -162,8 +162,13 @@ async fn tables_of_older_builds_are_emptied(store: &TestStore) {
     let columns = [("data", "binary"), ("producer", "integer"), ("seq", "long")];
     let properties = r#"{"delta.appendOnly":"true","delta.enableExpiredLogCleanup":"false"}"#;
     let first = Path::from(format!("{table_prefix}/_delta_log/00000000000000000000.json"));
-    put(store, &first, &table(PLAIN_PROTOCOL, &columns, "[]", properties)).await;
-    send(&lake(store, &table_prefix), 0, 3).await;
+    let created = format!(r#""createdTime":{},"format""#, s3mq_clock::wall_us() / 1_000);
+    put(store, &first, &table(PLAIN_PROTOCOL, &columns, "[]", properties).replace(r#""format""#, &created))
+        .await;
+    let mut producer = producer(&lake(store, &table_prefix), 0).await;
+    let test_message = format!("{}.000000", s3mq_clock::wall_us() / 1_000_000);
+    producer.append(Batch::from_iter([test_message])).await.unwrap();
+    producer.finish().await.unwrap();
     run(bench(store, &prefix, "200"), 0);
     assert_eq!(objects(store, &prefix).await, BTreeMap::new());
 }

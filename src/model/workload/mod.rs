@@ -16,8 +16,8 @@ pub(crate) use payload::MAX_COMPRESSION_RATIO;
 pub use payload::{Padding, Payload, STAMP_BYTES};
 pub use records::{PayloadFormat, Records};
 pub(crate) use rows::{RowTable, RowsInfo};
-pub(crate) use stamp::UNSTAMPED_PRODUCER;
 pub use stamp::due_us;
+pub(crate) use stamp::{UNSTAMPED_PRODUCER, own_stamp_us};
 
 /// The default limit of a batch, in bytes of messages; only a single message may be larger.
 pub const MAX_BATCH_BYTES: usize = s3mq_queue::Cadence::MAX_BATCH_BYTES;

@@ -8,12 +8,12 @@ pub(crate) const UNSTAMPED_PRODUCER: i32 = -1;
 /// It isn't parsed as a float, which can't represent the microseconds exactly.
 #[inline]
 pub fn due_us(message: &[u8]) -> Option<i64> {
-    ours(message).or_else(|| foreign(message))
+    own_stamp_us(message).or_else(|| foreign(message))
 }
 
 /// Parses a stamp as s3mq writes it: ten digits, a point, six digits.
 #[inline]
-fn ours(message: &[u8]) -> Option<i64> {
+pub(crate) fn own_stamp_us(message: &[u8]) -> Option<i64> {
     let (stamp, rest) = message.split_first_chunk::<17>()?;
     let [a, b, c, d, e, f, g, h, tens, ones, b'.', decimals @ ..] = stamp else { return None };
     if !matches!(rest, [] | [b' ', ..]) {

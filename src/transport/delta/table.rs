@@ -32,6 +32,11 @@ impl Table {
         Ok(Self { lake: Lake::new(store, path.prefix.clone())?.bound(), flags: store_flags })
     }
 
+    /// Marks the table and its dead letters as test messages, if this process creates them.
+    pub(crate) fn for_test_messages(self) -> Self {
+        Self { lake: self.lake.for_test_messages(), ..self }
+    }
+
     /// Serves the backlog of a consumer's subscription as a metric, until the returned set is dropped.
     pub(crate) fn watch_backlog(&self, args: &ConsumerArgs) -> Option<JoinSet<()>> {
         Some(backlog::watch(self.polled(args.poll.poll), args.subscription.subscription.clone()?))

@@ -10,9 +10,10 @@ use crate::exit::Failure;
 use crate::model::config::RunArgs;
 use crate::model::result::FaultCount;
 use crate::model::units::Rate;
+use crate::model::workload::own_stamp_us;
 use crate::transport::Transport;
 use s3mq_queue::storage::{Prefix, StorageError, Store};
-use s3mq_queue::{Lake, Lease, QueueError};
+use s3mq_queue::{Lake, Lease, Queue, QueueError};
 use s3mq_server::Server;
 
 /// How long releasing the lock of the prefix may take. If a bench ends early, this includes emptying its tables.
@@ -81,6 +82,15 @@ impl Transport for Tables {
             );
             *lock = Some(s3mq_queue::lock_prefix(&place, &holder).await?);
         }
+        // Each rate checks its own tables again, but a long sweep shouldn't fail half-way.
+        for (table, _) in s3mq_queue::find_owned(&place, true).await?.tables {
+            if directories
+                .iter()
+                .any(|directory| table.describe() == format!("{}/{directory}", place.describe()))
+            {
+                refuse_real_queue(&table).await?;
+            }
+        }
         Ok(())
     }
 
@@ -94,6 +104,7 @@ impl Transport for Tables {
 
     async fn prepare(&self, run: &RunArgs, rate: Rate) -> Result<Vec<String>, Failure> {
         for table in self.all(run, rate)? {
+            refuse_real_queue(&table).await?;
             if let Some(foreign) = s3mq_queue::empty_directory(&table).await? {
                 return Err(QueueError::Foreign { place: table.describe(), foreign }.into());
             }
@@ -138,6 +149,17 @@ impl Transport for Tables {
     fn faults(&self) -> Vec<FaultCount> {
         fired(self.server.as_ref().map(Server::fault_counts).unwrap_or_default())
     }
+}
+
+async fn refuse_real_queue(table: &Lake) -> Result<(), Failure> {
+    if Queue::of_checked(table.clone()).has_only_test_messages(own_stamp_us).await? {
+        return Ok(());
+    }
+    let place = table.describe();
+    Err(Failure::usage(format!(
+        "the bench would empty {place}, which may be a real queue; give another --prefix, or, if nobody needs that table, \
+         run `s3mq clean --lake-path {place}`"
+    )))
 }
 
 /// Empties a table of a failed rate within `grace`, and subtracts the time that it took from `grace`. The next run of that

@@ -43,7 +43,7 @@ pub struct ReceivedBatch {
     pub nulls: u64,
     /// When each stage of the batch ended, if the log says so.
     pub stamps: Option<Stamps>,
-    pub(super) committed_ms: Option<i64>,
+    pub(crate) committed_ms: Option<i64>,
     pub(crate) chunks: Chunks,
     /// The index of each message in the original batch; `None` if no messages were left out.
     pub(crate) numbers: Option<Vec<u32>>,

@@ -30,6 +30,8 @@ pub(crate) struct Lake {
     /// `None` unless it is [bound](Lake::bound).
     identity: Option<Arc<OnceLock<Identity>>>,
     kept: Option<Arc<KeptLog>>,
+    /// Whether a table that is created here is marked as one of test messages, which a bench may empty.
+    pub is_for_tests: bool,
 }
 
 /// The table that a [`Lake`] is bound to.
@@ -72,7 +74,15 @@ impl Lake {
 
     fn at(location: &Url, store: Store, prefix: Prefix) -> Self {
         let log = log_store(store.objects().clone(), location, &prefix);
-        Self { store, prefix, log, discovery: Arc::default(), identity: None, kept: None }
+        Self {
+            store,
+            prefix,
+            log,
+            discovery: Arc::default(),
+            identity: None,
+            kept: None,
+            is_for_tests: false,
+        }
     }
 
     /// The same table, for reading what it is like now: what the kernel has read of the log isn't fetched again.
@@ -167,6 +177,12 @@ impl Lake {
 
     pub(crate) fn dead_letter_prefix(&self) -> Result<Prefix, String> {
         format!("{}-dead-letter", self.prefix).parse()
+    }
+
+    /// The place of this table's dead letters.
+    pub(crate) fn dead_letters(&self) -> Result<Self, CoreError> {
+        let prefix = self.dead_letter_prefix().map_err(|problem| self.cannot("open", problem))?;
+        Ok(Self { is_for_tests: self.is_for_tests, ..Self::new(&self.store, prefix)? })
     }
 
     pub(crate) fn key(&self, relative: &str) -> String {

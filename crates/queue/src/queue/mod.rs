@@ -12,6 +12,7 @@ mod producer_builder;
 mod prometheus;
 mod receipt;
 mod subscription;
+mod test_tables;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -21,6 +21,9 @@ use crate::table::access::is_append_only;
 use crate::table::open::Opened;
 use crate::table::ownership::check_writable;
 
+/// The id that marks real messages: `s3mq consumer` looks for no due times in them, and a bench never deletes them.
+pub(super) const DEFAULT_PRODUCER_ID: i32 = -1;
+
 /// The options of a [`QueueProducer`]. Their defaults are those of `s3mq bench` with one producer.
 #[derive(Clone, Debug)]
 #[must_use]
@@ -42,8 +45,7 @@ impl ProducerBuilder {
     pub(super) fn new(queue: Queue) -> Self {
         Self {
             queue,
-            // `s3mq consumer` looks for no due times in the messages of this id.
-            options: ProducerOptions { producer_id: -1, ..ProducerOptions::default() },
+            options: ProducerOptions { producer_id: DEFAULT_PRODUCER_ID, ..ProducerOptions::default() },
             commit_interval: Duration::from_secs(1),
             group_commit: false,
             max_batch_bytes: Cadence::MAX_BATCH_BYTES,

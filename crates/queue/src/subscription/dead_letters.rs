@@ -70,8 +70,7 @@ pub(super) struct DeadLetters {
 
 impl DeadLetters {
     pub(super) fn new(lake: &Lake, subscription: &SubscriptionName) -> Result<Self, CoreError> {
-        let place = lake.dead_letter_prefix().map_err(|problem| lake.cannot("open", problem))?;
-        let (origin, lake) = (lake.clone(), Lake::new(lake.store(), place)?.bound());
+        let (origin, lake) = (lake.clone(), lake.dead_letters()?.bound());
         let options = ProducerOptions::default();
         let recent = RecentEntries::new(options.checkpoint_interval);
         let checkpoints = Checkpointer::new(lake.clone(), &options, recent);

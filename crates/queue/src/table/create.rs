@@ -5,7 +5,7 @@ use s3mq_rows::{Schema, SchemaError};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::access::{APPEND_ONLY, CREATED_BY};
+use super::access::{APPEND_ONLY, CREATED_BY, TEST_MESSAGES};
 use super::commit::{FIRST_PAUSE, TIP_MAY_BE_STALE, take_back_if_late};
 use super::ownership::{refuse_foreign_files, refuse_while_deleting};
 use super::reading::{HAS_ROWS, KEY_COLUMN};
@@ -88,7 +88,7 @@ pub(crate) async fn create_if_absent(
 
 pub(crate) async fn create(lake: &Lake, table: NewTable<'_>) -> Result<(), CoreError> {
     let commit_id = random::id();
-    let entry = Bytes::from(first_entry(commit_id, table));
+    let entry = Bytes::from(first_entry(commit_id, table, lake.is_for_tests));
     let store = lake.store().clone();
     let tried = store.available_time();
     let mut backoff = Backoff(FIRST_PAUSE);
@@ -113,7 +113,7 @@ pub(crate) async fn create(lake: &Lake, table: NewTable<'_>) -> Result<(), CoreE
     }
 }
 
-fn first_entry(commit_id: Uuid, table: NewTable<'_>) -> String {
+fn first_entry(commit_id: Uuid, table: NewTable<'_>, is_for_tests: bool) -> String {
     let now_ms = wall_us().div_euclid(1_000);
     let table_id = random::id();
     let mut actions = [
@@ -144,8 +144,11 @@ fn first_entry(commit_id: Uuid, table: NewTable<'_>) -> String {
             },
         }}),
     ];
+    let properties = &mut actions[2]["metaData"]["configuration"];
+    if is_for_tests {
+        properties[TEST_MESSAGES] = json!("true");
+    }
     if let NewTable::Rows { key, .. } = table {
-        let properties = &mut actions[2]["metaData"]["configuration"];
         properties[HAS_ROWS] = json!("true");
         key.into_iter().for_each(|key| properties[KEY_COLUMN] = json!(key));
     }

@@ -13,7 +13,7 @@ use super::key_forms::MARKER;
 use super::open::{metadata_of_checkpoint, open};
 use super::ownership::mark_directory;
 use crate::error::CoreError;
-use crate::log::entry::Entry;
+use crate::log::entry::{Entry, Metadata};
 use crate::log::lake::Lake;
 
 /// How often a writer checks that its table is still there. The store accepts commits to a log that was deleted.
@@ -28,13 +28,17 @@ pub(crate) async fn refuse_replaced(lake: &Lake) -> Result<(), CoreError> {
         Err(error) if !error.is_broken_table() => Err(error),
         // A commit of ours may have put a gap into the new table's log.
         Err(_) => {
-            let first = match lake.read_entry(0).await? {
-                Some(first) => Entry::parse(&first).ok().and_then(|first| first.metadata),
-                None => metadata_of_checkpoint(lake).await?,
-            };
-            first.map_or(Ok(()), |table| lake.found_table(&table.id, false, 0))
+            metadata_of_broken_log(lake).await?.map_or(Ok(()), |table| lake.found_table(&table.id, false, 0))
         }
         Ok(_) => Ok(()),
+    }
+}
+
+/// The `metaData` of a table that can't be opened, from its first entry or else its last checkpoint.
+pub(crate) async fn metadata_of_broken_log(lake: &Lake) -> Result<Option<Metadata>, CoreError> {
+    match lake.read_entry(0).await? {
+        Some(first) => Ok(Entry::parse(&first).ok().and_then(|first| first.metadata)),
+        None => metadata_of_checkpoint(lake).await,
     }
 }
 

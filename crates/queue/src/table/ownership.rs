@@ -12,6 +12,7 @@ use object_store::path::Path;
 use serde_json::{Value, json};
 
 use super::access::{Access, is_created_by_s3mq};
+use super::identity::has_table;
 use super::key_forms::{Form, MAINTAINER, MARKER, form_of};
 use super::objects;
 use super::open::{metadata_of_checkpoint, open};
@@ -44,6 +45,12 @@ pub(crate) async fn refuse_while_deleting(lake: &Lake, action: &'static str) -> 
     } else {
         Ok(())
     }
+}
+
+/// Whether the directory has only the remains of a table that s3mq has deleted, or has begun to delete.
+pub(crate) async fn is_deleted(lake: &Lake) -> Result<bool, CoreError> {
+    let marker = read_marker(lake).await?;
+    Ok(marker["deleting"] == true || (!marker.is_null() && !has_table(lake).await?))
 }
 
 async fn read_marker(lake: &Lake) -> Result<Value, CoreError> {

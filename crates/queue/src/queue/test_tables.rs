@@ -1,0 +1,83 @@
+//! Tells the tables that a bench may empty from real queues (`docs/decisions/0008`).
+
+use futures::future::BoxFuture;
+
+use super::producer_builder::DEFAULT_PRODUCER_ID;
+use super::{Error, Queue};
+use crate::consume::consumer::{Consumer, ConsumerOptions, Followed, Selection, Start};
+use crate::consume::received::Received;
+use crate::error::CoreError;
+use crate::log::entry::Metadata;
+use crate::log::lake::Lake;
+use crate::storage::MAX_SKEW_MS;
+use crate::table::access::TEST_MESSAGES;
+use crate::table::identity::metadata_of_broken_log;
+use crate::table::open::{Opened, open_if_there};
+use crate::table::ownership::is_deleted;
+use crate::table::reading::Reading;
+use crate::table::transaction::has_producer;
+
+/// Reads the due time at the start of a test message, in Unix microseconds.
+type ReadStamp = fn(&[u8]) -> Option<i64>;
+
+impl Queue {
+    /// For the bench of the `s3mq` command: whether deleting the table is known to lose nothing but test messages.
+    #[doc(hidden)]
+    pub fn has_only_test_messages(&self, read_stamp: ReadStamp) -> BoxFuture<'_, Result<bool, Error>> {
+        Box::pin(async move {
+            let lake = &self.lake.keeping_log();
+            let is_of_tests = match open_if_there(lake).await {
+                Ok(None) => true,
+                // The kernel can't read the table's `txn`s or files, so only the mark can tell.
+                Ok(Some(table)) if table.snapshot.is_none() => is_marked(&table.metadata),
+                Ok(Some(table)) => {
+                    !has_producer(lake, table.version, DEFAULT_PRODUCER_ID).await?
+                        && (is_marked(&table.metadata)
+                            || has_only_due_times(&self.lake, &table, read_stamp).await?)
+                }
+                // A preload that is killed leaves gaps in the log.
+                Err(error) if error.is_broken_table() || matches!(error, CoreError::Unsupported { .. }) => {
+                    metadata_of_broken_log(lake).await?.as_ref().is_some_and(is_marked)
+                }
+                Err(error) => return Err(error.into()),
+            };
+            Ok(is_of_tests || is_deleted(lake).await?)
+        })
+    }
+}
+
+fn is_marked(metadata: &Metadata) -> bool {
+    metadata.configuration.get(TEST_MESSAGES).is_some_and(|value| value == "true")
+}
+
+/// Whether the table has messages, and each was due between the table's creation and the message's commit. Benches before
+/// 0.1.5 left such tables without a mark.
+async fn has_only_due_times(lake: &Lake, table: &Opened, read_stamp: ReadStamp) -> Result<bool, CoreError> {
+    let Some(created_ms) = table.metadata.created_time else { return Ok(false) };
+    let options = ConsumerOptions {
+        start: Start::Version(table.version),
+        reading: Reading::ANY,
+        ..ConsumerOptions::default()
+    };
+    let snapshot = Selection { wants: Box::new(|_| true), wants_all: false, is_in_snapshot: true };
+    let (mut consumer, mut has_messages) = (Consumer::open_for(lake, options, snapshot).await?, false);
+    loop {
+        let batch = match consumer.follow().await? {
+            Followed::Received(Received::Batch(batch)) => batch,
+            Followed::Received(Received::End(_)) | Followed::Nothing => continue,
+            Followed::Received(Received::Lost(_)) => return Ok(false),
+            Followed::Version(_) => return Ok(has_messages),
+        };
+        let committed_ms = batch.committed_ms.unwrap_or_else(|| lake.store().now_ms());
+        let life_ms = created_ms.saturating_sub(MAX_SKEW_MS)..committed_ms.saturating_add(MAX_SKEW_MS);
+        let is_within_life = |due_us: &i64| life_ms.contains(&(due_us / 1_000));
+        let with_due_time = match batch.part(0..batch.len()).due_us() {
+            Some(column) => column.flatten().filter(is_within_life).count(),
+            None => batch.messages().filter_map(read_stamp).filter(is_within_life).count(),
+        };
+        if with_due_time < batch.len() || batch.nulls > 0 {
+            return Ok(false);
+        }
+        has_messages = true;
+    }
+}
