@@ -3,6 +3,7 @@
 mod following;
 mod foreign_files;
 mod low_level;
+mod new_ids;
 mod queries;
 mod writing;
 

@@ -6,11 +6,10 @@ use super::state::State;
 use crate::consume::consumer::Start;
 use crate::error::CoreError;
 use crate::lease::Record;
-use crate::log::entries::Entries;
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::{CURSOR, SubscriptionName};
 use crate::storage::MAX_SKEW_MS;
-use crate::table::identity::check_entry;
+use crate::table::earlier_ids::{HadId, had_id};
 use crate::table::open::{Opened, open_if_there};
 
 /// Binds `lake` to its table, and deletes the subscription if it is that of an earlier table. Fails if its position, or
@@ -42,6 +41,7 @@ pub(super) async fn bind(
                 continue;
             }
             (Some((Record { state, .. }, _)), _) if !state.slots.is_empty() => {
+                refuse_unknown_id(lake, name, &state)?;
                 (state.read_until().version, false)
             }
             (_, Start::Version(version)) => (version, true),
@@ -62,7 +62,21 @@ pub(super) async fn bind(
     }
 }
 
-/// Whether `state` is that of an earlier table in the place of `table`.
+/// Fails if [`is_stale`] could show neither that the subscription's table was replaced, nor that it only got a new id.
+fn refuse_unknown_id(lake: &Lake, name: &SubscriptionName, state: &State) -> Result<(), CoreError> {
+    if state.table.as_ref().zip(lake.identity()).is_none_or(|(id, table)| table.has(id)) {
+        return Ok(());
+    }
+    let version = state.mark_delete().version;
+    let problem = format!(
+        "its id has changed since the subscription `{name}` was opened, and the log no longer shows whether it is the same \
+         table; seek the subscription to version {version} if it is, or else to `earliest`"
+    );
+    Err(lake.cannot("consume", problem))
+}
+
+/// Whether `state` is known to belong to an earlier table in the place of `table`. If it names an earlier id of the same
+/// table, `lake` accepts that id from now on.
 pub(super) async fn is_stale(
     lake: &Lake,
     name: &SubscriptionName,
@@ -70,22 +84,33 @@ pub(super) async fn is_stale(
     table: Option<&Opened>,
 ) -> Result<bool, CoreError> {
     let Some(table) = table else { return Ok(state.table.is_some() || state.read_until().version > 1) };
-    if let Some(id) = &state.table {
-        if *id == table.metadata.id {
-            return Ok(false);
+    let Some(id) = &state.table else {
+        // Subscription state 1 names no table. It can't have got anywhere in one that was created after it was written.
+        return Ok(state.read_until().version > 1 && is_created_after_save(lake, name, table).await?);
+    };
+    Ok(match had_id(lake, table, id).await? {
+        HadId::Yes => {
+            if let Some(bound) = lake.identity() {
+                bound.aliases.lock().insert(id.clone());
+            }
+            false
         }
-        // It is the same log if it began with this id.
-        let first = Entries::new(lake, [0]).next().await?.and_then(|first| first.parse().ok()?);
-        let Some(first) = first.filter(|first| first.metadata.as_ref().is_some_and(|first| first.id == *id))
-        else {
-            return Ok(true);
-        };
-        return check_entry(lake, &first).await.map(|()| false);
-    }
-    // Subscription state 1 names no table. It can't have got anywhere in one that was created after it was written.
-    if state.read_until().version <= 1 {
-        return Ok(false);
-    }
+        HadId::No => true,
+        HadId::NotSince(version) => {
+            let read_until = state.read_until().version;
+            // A new id that was drawn after the last save would have shown in the versions from the position on.
+            read_until > table.version + 1
+                || (version < read_until && is_created_after_save(lake, name, table).await?)
+        }
+    })
+}
+
+/// Whether the table was created after the subscription's cursor was last written.
+async fn is_created_after_save(
+    lake: &Lake,
+    name: &SubscriptionName,
+    table: &Opened,
+) -> Result<bool, CoreError> {
     let Some(saved_ms) = lake.written_ms(&name.object_key(lake, CURSOR)).await? else { return Ok(false) };
     let first_ms = lake.written_ms(&lake.entry_key(0)).await?;
     let is_later = |created_ms: i64| created_ms >= saved_ms + 1_000;

@@ -12,6 +12,8 @@ use crate::log::lake::Lake;
 
 /// The table property that marks a table as ours. Its value is of the form `s3mq/0.1.0`.
 pub(crate) const CREATED_BY: &str = "s3mq.createdBy";
+/// The table property with the id that s3mq created the table with. It stays when another client draws a new id.
+pub(crate) const FIRST_ID: &str = "s3mq.firstId";
 /// The table property that marks a table which a bench or a measuring role has created.
 pub(crate) const TEST_MESSAGES: &str = "s3mq.testMessages";
 /// The table property that forbids removing rows if it is `true`.

@@ -5,7 +5,7 @@ use s3mq_rows::{Schema, SchemaError};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::access::{APPEND_ONLY, CREATED_BY, TEST_MESSAGES};
+use super::access::{APPEND_ONLY, CREATED_BY, FIRST_ID, TEST_MESSAGES};
 use super::commit::{FIRST_PAUSE, TIP_MAY_BE_STALE, take_back_if_late};
 use super::ownership::{refuse_foreign_files, refuse_while_deleting};
 use super::reading::{HAS_ROWS, KEY_COLUMN};
@@ -134,6 +134,7 @@ fn first_entry(commit_id: Uuid, table: NewTable<'_>, is_for_tests: bool) -> Stri
             "createdTime": now_ms,
             "configuration": {
                 CREATED_BY: ENGINE_INFO,
+                FIRST_ID: table_id,
                 // Retention (`retention`) removes messages.
                 APPEND_ONLY: "false",
                 // Consumers follow the log, so writers must not clean it up automatically. That is up to the operator.
