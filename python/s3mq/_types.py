@@ -88,6 +88,7 @@ class ConsumerOptions(TypedDict, total=False):
     poll_interval: poll the log at this fixed interval, instead of when a commit is due or notified.
     max_inflight_bytes: how much is fetched ahead, or isn't acknowledged yet; 64 MiB.
     key: the column that has the keys of rows, if the table doesn't name one. A subscription keeps it.
+    rows: deliver whole rows even if the table has a column `data`; False. A subscription keeps its first choice.
     ignore_removes: read past a version in which another writer removed rows, instead of failing; False.
     """
 
@@ -96,6 +97,7 @@ class ConsumerOptions(TypedDict, total=False):
     poll_interval: Seconds | None
     max_inflight_bytes: int | None
     key: str | None
+    rows: bool | None
     ignore_removes: bool | None
 
 

@@ -202,6 +202,7 @@ pub(crate) fn of_consumer(
         "poll_interval" => builder.poll_interval(argument.duration()?),
         "max_inflight_bytes" => builder.max_inflight_bytes(argument.integer()?),
         "key" => builder.key(argument.text()?),
+        "rows" => builder.rows(argument.switch()?),
         "ignore_removes" => builder.ignore_removes(argument.switch()?),
         _ => return Err(argument.unknown()),
     })
@@ -224,6 +225,7 @@ pub(crate) fn of_subscription(
         "poll_interval" => builder.poll_interval(argument.duration()?),
         "max_inflight_bytes" => builder.max_inflight_bytes(argument.integer()?),
         "key" => builder.key(argument.text()?),
+        "rows" => builder.rows(argument.switch()?),
         "ignore_removes" => builder.ignore_removes(argument.switch()?),
         _ => return Err(argument.unknown()),
     })

@@ -49,6 +49,10 @@ pub(crate) struct ReceiveOptions {
     #[arg(long, short = 'K', value_name = "DELIMITER", value_parser = parse_key_delimiter)]
     key_delimiter: Option<String>,
 
+    /// Print whole rows as JSON even if the table has a column `data`; a subscription keeps the choice that it was created with
+    #[arg(long)]
+    rows: bool,
+
     /// The column with the keys of rows, for a table that names none; a subscription keeps it
     #[arg(long, value_name = "COLUMN")]
     key: Option<String>,
@@ -152,6 +156,7 @@ impl Receiver<'_> {
             .consumer()
             .start(start)
             .keys(self.options.prints_keys())
+            .rows(self.options.rows)
             .max_inflight_bytes(INFLIGHT_BYTES)
             .ignore_removes(self.options.ignore_removes);
         if let Some(column) = &self.options.key {
@@ -211,12 +216,16 @@ impl Receiver<'_> {
         let Self { queue, options, .. } = self;
         let tip = match options.follow {
             true => None,
-            false => Some(self.tip(&queue.consumer().start(StartAt::Latest).open().await.map_err(failure)?)?),
+            false => {
+                let at_tip = queue.consumer().start(StartAt::Latest).rows(options.rows);
+                Some(self.tip(&at_tip.open().await.map_err(failure)?)?)
+            }
         };
         let mut builder = queue
             .subscription(&name.to_string())
             .start(start)
             .keys(options.prints_keys())
+            .rows(options.rows)
             .max_inflight_bytes(INFLIGHT_BYTES)
             .ignore_removes(options.ignore_removes)
             .lease(options.lease_seconds.as_duration())

@@ -118,6 +118,10 @@ pub(crate) enum CoreError {
     )]
     OtherKey { name: SubscriptionName, existing: String },
     #[error(
+        "the subscription `{name}` was created to deliver {existing}; consume it as that, or choose another name"
+    )]
+    OtherContent { name: SubscriptionName, existing: &'static str },
+    #[error(
         "the subscription `{name}` is {subscription_type}: acknowledge its messages themselves, not all up to one of them"
     )]
     NotCumulative { name: SubscriptionName, subscription_type: SubscriptionType },
@@ -185,6 +189,7 @@ impl CoreError {
             Self::OutsideLog { .. }
             | Self::OtherType { .. }
             | Self::OtherKey { .. }
+            | Self::OtherContent { .. }
             | Self::NotCumulative { .. } => ErrorKind::Invalid,
             Self::Storage(_) | Self::LeaseStore { .. } if self.cause() == Cause::Credentials => {
                 ErrorKind::Credentials

@@ -12,6 +12,10 @@ impl From<QueueError> for Failure {
 impl From<s3mq_queue::Error> for Failure {
     fn from(error: s3mq_queue::Error) -> Self {
         match std::error::Error::source(&error).and_then(|source| source.downcast_ref()) {
+            // The released errors have no variant for a subscription's other key or content.
+            Some(QueueError::Storage(_)) if error.kind() == ErrorKind::Invalid => {
+                Self::usage(error.to_string())
+            }
             Some(source) => failure(source),
             None if matches!(error.kind(), ErrorKind::Invalid | ErrorKind::NotFound) => {
                 Self::usage(error.to_string())

@@ -1,5 +1,6 @@
 //! Tables whose messages are rows, with deltalake and DuckDB as judges.
 
+mod beside_data;
 mod following;
 mod foreign_files;
 mod low_level;

@@ -69,6 +69,13 @@ impl ConsumerBuilder {
         self
     }
 
+    /// Delivers the table's rows even if it has a column `data`. By default, the messages of such a table are the values of
+    /// that column, without its nulls.
+    pub fn rows(mut self, rows: bool) -> Self {
+        self.options.reading.choose_rows(rows);
+        self
+    }
+
     /// Reads past a version in which another writer removed rows, instead of failing.
     pub fn ignore_removes(mut self, ignore_removes: bool) -> Self {
         self.options.ignore_removes = ignore_removes;

@@ -117,6 +117,12 @@ impl SubscriptionBuilder {
         Self { reading: self.reading.key(column), ..self }
     }
 
+    /// See [`ConsumerBuilder::rows`]. Positions of rows and of bytes count differently, so a subscription keeps the choice
+    /// that it was created with.
+    pub fn rows(self, rows: bool) -> Self {
+        Self { reading: self.reading.rows(rows), ..self }
+    }
+
     /// See [`ConsumerBuilder::ignore_removes`].
     pub fn ignore_removes(self, ignore_removes: bool) -> Self {
         Self { reading: self.reading.ignore_removes(ignore_removes), ..self }

@@ -38,6 +38,9 @@ pub(super) struct State {
     /// Whether its messages are known to be rows.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_rows: bool,
+    /// Whether it was created to deliver rows even if the table has a column `data`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub rows_are_chosen: bool,
     pub ended: Ended,
     /// Of a member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -46,7 +49,7 @@ pub(super) struct State {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_closed: bool,
     /// Of a member: the slots that it owns. Otherwise all; none until it is known where the subscription begins.
-    #[serde(skip_serializing, alias = "slotsOfRows")]
+    #[serde(skip_serializing, alias = "slotsOfRows", alias = "slotsOfChosenRows")]
     pub slots: BTreeMap<Slot, SlotRecord>,
 }
 
@@ -55,7 +58,8 @@ fn is_zero(count: &u64) -> bool {
 }
 
 /// Builds that know no rows would save the state without `key` and `has_rows` before they refuse the table. They can't parse
-/// one that lacks `slots`, and leave it as it is.
+/// one that lacks `slots`, and leave it as it is. Chosen rows have a third name, since the low level of 0.1.4 would read
+/// their table as bytes.
 impl Serialize for State {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         #[derive(Serialize)]
@@ -65,7 +69,11 @@ impl Serialize for State {
             #[serde(flatten)]
             slots: BTreeMap<&'a str, &'a BTreeMap<Slot, SlotRecord>>,
         }
-        let name = if self.has_rows || self.key.is_some() { "slotsOfRows" } else { "slots" };
+        let name = match (self.rows_are_chosen, self.has_rows || self.key.is_some()) {
+            (true, _) => "slotsOfChosenRows",
+            (false, true) => "slotsOfRows",
+            (false, false) => "slots",
+        };
         Saved { rest: self, slots: [(name, &self.slots)].into() }.serialize(serializer)
     }
 }
@@ -118,14 +126,16 @@ impl State {
     pub(super) fn in_table(self, lake: &Lake, reading: &Reading) -> Self {
         let key = self.key.or_else(|| reading.key.clone());
         let has_rows = self.has_rows || reading.content == Content::Rows;
-        Self { table: lake.table_id().map(str::to_owned), key, has_rows, ..self }
+        let rows_are_chosen = self.rows_are_chosen || reading.rows_are_chosen;
+        Self { table: lake.table_id().map(str::to_owned), key, has_rows, rows_are_chosen, ..self }
     }
 
     /// `given`, with what the subscription has settled where that leaves it open.
     pub(super) fn reading(&self, given: Reading) -> Reading {
         let content =
             if self.has_rows && given.content == Content::Any { Content::Rows } else { given.content };
-        Reading { content, key: given.key.or_else(|| self.key.clone()), ..given }
+        let rows_are_chosen = if self.has_rows { self.rows_are_chosen } else { given.rows_are_chosen };
+        Reading { content, rows_are_chosen, key: given.key.or_else(|| self.key.clone()), ..given }
     }
 
     /// The position from which on nothing was dispatched.
@@ -150,6 +160,7 @@ impl State {
         if let Some(table) = &state.table {
             lake.found_table(table, false, state.mark_delete().version)?;
         }
+        state.refuse_other_content(name, &options.consumer.reading)?;
         match (state.subscription_type, state.key.clone()) {
             (existing, _) if existing != subscription_type => {
                 Err(CoreError::OtherType { name: name.clone(), existing })
@@ -160,6 +171,17 @@ impl State {
             // A consumer that names none may have been opened before the subscription got its key.
             (_, existing) => Ok(State { key: existing.or_else(|| key.clone()), ..state }),
         }
+    }
+
+    /// Fails if a consumer would count the saved positions differently: positions of bytes leave out rows without `data`.
+    fn refuse_other_content(&self, name: &SubscriptionName, reading: &Reading) -> Result<(), CoreError> {
+        let differs = match reading.content {
+            Content::Rows => reading.rows_are_chosen && !self.has_rows && !self.slots.is_empty(),
+            Content::Bytes => self.has_rows,
+            Content::Any => self.rows_are_chosen,
+        };
+        let existing = if self.has_rows { "rows" } else { "the bytes in `data`" };
+        if differs { Err(CoreError::OtherContent { name: name.clone(), existing }) } else { Ok(()) }
     }
 
     /// The owners and next owners of the slots, with repetitions.

@@ -39,6 +39,8 @@ pub(crate) enum Content {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Reading {
     pub content: Content,
+    /// Whether the user asked for rows, so that they are the content even if the table has a column `data`.
+    pub rows_are_chosen: bool,
     /// The column with the keys of rows, for a table that names none.
     pub key: Option<String>,
     /// Whether rows are divided by key. Then they need such a column, and it must stay the same.
@@ -46,7 +48,12 @@ pub(crate) struct Reading {
 }
 
 impl Reading {
-    pub(crate) const ANY: Self = Self { content: Content::Any, key: None, needs_key: false };
+    pub(crate) const ANY: Self =
+        Self { content: Content::Any, rows_are_chosen: false, key: None, needs_key: false };
+
+    pub(crate) fn choose_rows(&mut self, rows: bool) {
+        (self.content, self.rows_are_chosen) = (if rows { Content::Rows } else { Content::Any }, rows);
+    }
 
     /// Where the table's files have the messages. Fails if they can't be read. The first call settles the content: if
     /// rows became bytes later, those with a null in `data` would be skipped. It also settles a key that is needed.
