@@ -45,6 +45,7 @@ pub(crate) fn wording(remedy: Remedy) -> Option<&'static str> {
         Remedy::TrustAuthority => "give its authority's certificate as ca_bundle in storage_options",
         Remedy::RequestTimeout => "(request_timeout)",
         Remedy::RetryTimeout => "(retry_timeout)",
+        Remedy::Rows => "rows=True",
         _ => return None,
     })
 }

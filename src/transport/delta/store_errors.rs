@@ -25,6 +25,7 @@ fn wording(remedy: Remedy) -> Option<&'static str> {
         Remedy::KeepUnacknowledged => "--keep-unacknowledged keeps them",
         Remedy::ClearAppendOnly => "--clear-append-only changes that",
         Remedy::OtherPrefix => "give another --prefix",
+        Remedy::Rows => "`s3mq receive --rows`",
         _ => return None,
     })
 }

@@ -44,3 +44,26 @@ async fn a_subscription_keeps_its_choice_of_rows_or_bytes() {
     assert!(code == 2 && errors.contains("created to deliver the bytes"), "{errors}");
     assert_eq!(receive(store, lake, &["--subscription", "bytes"]), ["y"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_bytes_leave_out_is_warned_of_once() {
+    let store = &TestStore::embedded().await;
+    let only_data = fields(&[("data", json!("string"))]);
+    let mut with_null = Foreign::new(store, plain(&only_data)).await;
+    with_null.add(&only_data, [r#"{"data":"x"}"#, "{}", r#"{"data":"y"}"#]).await;
+    let ours = crate::common::streams::lake(store, "ours");
+    assert_eq!(s3mq(store, &ours, &["send", "-K", ":"], b"a:x\nb:y\n").0, 0);
+    for (lake, warnings, named) in
+        [(table(store).await, 1, "(id)"), (with_null.lake, 1, "is null"), (ours, 0, "")]
+    {
+        for arguments in [&["receive"][..], &["receive", "--subscription", "s"]] {
+            let (code, output, errors) = s3mq(store, &lake, arguments, b"");
+            assert_eq!(
+                (code, &*output, errors.matches("--rows").count()),
+                (0, "x\ny\n", warnings),
+                "{errors}"
+            );
+            assert!(errors.contains(named), "{errors}");
+        }
+    }
+}

@@ -18,6 +18,7 @@ use super::discovery::Poll;
 use super::fetch::{Fetch, Fetched, confirm_entry};
 use super::history::History;
 use super::inflight::Bounds;
+use super::left_out::LeftOutWarning;
 use super::position::Position;
 use super::received::{LostFile, Received};
 use super::sequences::Sequences;
@@ -56,6 +57,7 @@ pub(crate) struct ConsumerOptions {
     /// Whether to read the messages' keys, which takes longer.
     pub with_keys: bool,
     pub reading: Reading,
+    pub left_out: LeftOutWarning,
     pub anchor: Anchor,
 }
 
@@ -69,6 +71,7 @@ impl Default for ConsumerOptions {
             ignore_removes: false,
             with_keys: false,
             reading: Reading::default(),
+            left_out: LeftOutWarning::new(),
             anchor: Anchor::now(),
         }
     }
@@ -101,6 +104,8 @@ pub(crate) enum Followed {
 /// Receives the messages of a queue.
 #[derive(Debug)]
 pub(crate) struct Consumer {
+    lake: Lake,
+    left_out: LeftOutWarning,
     first: Position,
     /// The latest version when the table was opened; `None` if the table didn't exist yet.
     latest: Option<u64>,
@@ -238,6 +243,8 @@ impl Consumer {
         let is_at_end = follower.tail.is_at_end.subscribe();
         let follower = JoinSet::from_iter([follower.run(keeping.clone(), first, snapshot)]);
         Ok(Self {
+            lake: lake.clone(),
+            left_out: options.left_out,
             first,
             latest,
             missing_history,
@@ -363,7 +370,10 @@ impl Consumer {
         // A fetch stays in `head` until it is complete, so that it isn't lost if this call is dropped.
         if let Some(Next::Fetching(fetch)) = &mut self.head {
             let since = *self.fetching.0.get_or_insert_with(Instant::now);
-            let Fetched { received, rest } = fetch.await.map_err(CoreError::from).flatten()?;
+            let Fetched { received, layout, rest } = fetch.await.map_err(CoreError::from).flatten()?;
+            if let Received::Batch(batch) = &received {
+                self.left_out.check(&self.lake, &layout, batch.nulls);
+            }
             self.fetching = (None, since.elapsed());
             self.head = rest.map(|rest| Next::Fetching(tokio::spawn(rest.run())));
             return Ok(Followed::Received(received));

@@ -62,6 +62,8 @@ pub(crate) struct Fetch {
 /// What is delivered of a data file, and the fetch of the rest if there is more.
 pub(crate) struct Fetched {
     pub received: Received,
+    /// The columns that were read.
+    pub layout: Arc<Layout>,
     pub rest: Option<Box<Fetch>>,
 }
 
@@ -143,7 +145,9 @@ impl Fetch {
         self.room.decode(Some(0)).await;
         match part {
             Ok((decoded, fetched_us, decoded_us)) => Ok(self.received(decoded, fetched_us, decoded_us)),
-            Err(reason) => Ok(Fetched { received: self.lost(reason), rest: None }),
+            Err(reason) => {
+                Ok(Fetched { layout: self.layout.clone(), received: self.lost(reason), rest: None })
+            }
         }
     }
 
@@ -298,8 +302,9 @@ impl Fetch {
         };
         self.rows_delivered += decoded.rows;
         self.next = self.next.skip(batch.len() as u64);
+        let layout = self.layout.clone();
         let rest = (!decoded.is_last).then(|| Box::new(self));
-        Fetched { received: Received::Batch(batch), rest }
+        Fetched { received: Received::Batch(batch), layout, rest }
     }
 
     fn lost(self, reason: String) -> Received {

@@ -6,6 +6,7 @@ pub(crate) mod discovery;
 mod fetch;
 mod history;
 mod inflight;
+mod left_out;
 pub(crate) mod position;
 pub(crate) mod received;
 mod sequences;

@@ -59,6 +59,8 @@ pub(crate) struct Layout {
     pub diff: Option<Physical>,
     /// Whether it has the columns of [`DEAD_LETTER`].
     pub has_dead_letters: bool,
+    /// The names of the table's columns that a message of bytes doesn't have.
+    pub left_out: Vec<String>,
     /// Set instead of the others if the messages are rows.
     pub rows: Option<RowLayout>,
 }
@@ -83,6 +85,7 @@ impl From<RowLayout> for Layout {
             due_us: None,
             diff: None,
             has_dead_letters: false,
+            left_out: Vec::new(),
             rows: Some(rows),
         }
     }
@@ -97,6 +100,7 @@ impl Layout {
         due_us: Some(Physical::named(DUE_US)),
         diff: None,
         has_dead_letters: false,
+        left_out: Vec::new(),
         rows: None,
     };
 

@@ -61,6 +61,8 @@ pub enum Remedy {
     OtherPrefix,
     /// Keep messages that a subscription hasn't acknowledged.
     KeepUnacknowledged,
+    /// Receive a table's rows instead of its column `data`.
+    Rows,
 }
 
 /// A program's own words for a remedy, such as the name of a flag; `None` leaves the library's.
@@ -91,6 +93,7 @@ impl Remedy {
             Self::ClearAppendOnly => "clear_append_only changes that",
             Self::OtherPrefix => "use another prefix",
             Self::KeepUnacknowledged => "keep_unacknowledged keeps them",
+            Self::Rows => "the option `rows`",
         }
     }
 }

@@ -4,7 +4,9 @@
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use crate::data::columns::{DATA, DEAD_LETTER, DIFF, DUE_US, KEY, Layout, Physical, SEQ, position_of};
+use crate::data::columns::{
+    DATA, DEAD_LETTER, DIFF, DUE_US, KEY, Layout, PRODUCER, Physical, SEQ, position_of,
+};
 use crate::log::entry::{Metadata, Protocol, yes};
 
 #[derive(Deserialize)]
@@ -49,6 +51,25 @@ impl Schema {
         let pair = self.fields.windows(2).skip(1).find(|pair| is(&pair[0], "time") && is(&pair[1], DIFF));
         pair?.last()
     }
+
+    /// The columns that are neither part of a message of bytes, nor the bookkeeping of s3mq or Pathway.
+    fn beside_messages(&self, has_dead_letters: bool) -> Vec<String> {
+        let mut known = vec![DATA];
+        if self.field(KEY).is_some_and(|field| field.data_type == "string") {
+            known.push(KEY);
+        }
+        if (self.type_of(PRODUCER), self.type_of(SEQ)) == (Some("integer"), Some("long")) {
+            known.extend([PRODUCER, SEQ, DUE_US]);
+        }
+        if has_dead_letters {
+            known.extend(DEAD_LETTER.map(|(name, _)| name));
+        }
+        if self.pathway_diff().is_some() {
+            known.extend(["time", DIFF]);
+        }
+        let names = self.fields.iter().map(|field| &field.name);
+        names.filter(|name| !known.iter().any(|known| known.eq_ignore_ascii_case(name))).cloned().collect()
+    }
 }
 
 /// The table's mode of column mapping in lower case, unless it is `none` or the protocol lacks the feature.
@@ -87,6 +108,7 @@ pub(crate) fn layout(protocol: &Protocol, metadata: &Metadata) -> Result<Layout,
         due_us: column(DUE_US)?,
         diff,
         has_dead_letters,
+        left_out: schema.beside_messages(has_dead_letters),
         rows: None,
     })
 }
