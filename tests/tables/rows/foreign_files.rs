@@ -60,3 +60,17 @@ async fn the_legacy_calendar_of_spark_is_converted_or_named() {
         assert!(code == expected_code && said.contains(expected), "{footer:?}: {code}, {said}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rows_of_an_earlier_schema_count_in_the_backlog() {
+    let store = &TestStore::embedded().await;
+    let mut table = Foreign::new(store, plain(&orders())).await;
+    table.add(&orders(), (0..5).map(order)).await;
+    table.commit(&[plain(&fields(&[("customer", json!("string")), ("cents", json!("boolean"))]))]).await;
+    for kind in ["exclusive", "key_shared"] {
+        let first =
+            ["--subscription", kind, "--subscription-type", kind, "--key", "customer", "--count", "1"];
+        assert_eq!(receive(store, &table.lake, &first), [order(0)]);
+        assert_eq!(queue(store, &table.lake).await.statistics(kind).await.unwrap().backlog, 4, "{kind}");
+    }
+}

@@ -121,6 +121,10 @@ impl Opened {
         Ok(Self { file, footer, found, row_reader, columns, rows })
     }
 
+    pub(crate) fn rows(&self) -> u64 {
+        self.rows
+    }
+
     /// Has these values filled into its rows.
     pub(crate) fn in_partition(mut self, values: &PartitionValues) -> Self {
         self.row_reader.iter_mut().for_each(|reader| reader.partition_values.clone_from(values));

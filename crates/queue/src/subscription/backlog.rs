@@ -26,6 +26,7 @@ use crate::log::lake::Lake;
 use crate::table::live_files::live_files;
 use crate::table::open::open;
 use crate::table::reading::Reading;
+use crate::table::replay::Replay;
 use crate::table::totals::{Totals, between_checkpoints};
 
 /// The most data files that are fetched at once, and their bytes. A larger one is fetched alone.
@@ -143,17 +144,24 @@ fn version_after(offset: Offset) -> u64 {
 }
 
 impl File {
+    /// Fails if the file is damaged; `None` if it is intact, but its rows don't fit `layout`.
     fn decode(
         first: Position,
         file: Bytes,
         add: &Add,
         layout: &Layout,
         with_slots: bool,
-    ) -> Result<Self, String> {
+    ) -> Result<Option<Self>, String> {
         let opened = parquet_file::open(file, add.rows, layout)?.in_partition(&add.partition_values);
+        if layout.rows.is_some() && !with_slots {
+            return Ok(Some(Self { first, messages: opened.rows(), slots: None }));
+        }
         let (mut decoder, mut messages, mut slots) = (opened.decoder(0, PART_BYTES), 0, Vec::new());
         loop {
             let part = decoder.next_part()?;
+            if part.mismatch.is_some() {
+                return Ok(None);
+            }
             let batch = ReceivedBatch::of_chunks(first, part.chunks);
             messages += batch.len() as u64;
             if with_slots {
@@ -162,7 +170,7 @@ impl File {
             if part.is_last {
                 let mut counts = vec![0; SLOTS.into()];
                 slots.iter().for_each(|slot| counts[usize::from(*slot)] += 1);
-                return Ok(Self { first, messages, slots: with_slots.then_some((slots, counts)) });
+                return Ok(Some(Self { first, messages, slots: with_slots.then_some((slots, counts)) }));
             }
         }
     }
@@ -290,10 +298,27 @@ impl Reader {
             offload(bytes.len(), move || File::decode(first, bytes, &add, &layout, with_slots))
         };
         let mut file = decode(layout).await?;
-        if guesses && file.as_ref().is_ok_and(|file| file.messages == 0) {
+        if guesses && matches!(file, Ok(Some(File { messages: 0, .. }))) {
             file = decode(self.layout().await?).await?;
         }
-        Ok(file.unwrap_or(nothing))
+        if matches!(file, Ok(None)) {
+            file = decode(self.layout_at(first.version).await?).await?;
+        }
+        file.unwrap_or(Some(nothing)).ok_or_else(|| {
+            let problem =
+                format!("a data file of version {} doesn't fit the schema; seek past it", first.version);
+            lake.cannot("count the backlog of", problem)
+        })
+    }
+
+    /// The layout by which a consumer reads the files of a version. It takes many requests to find.
+    async fn layout_at(&self, version: u64) -> Result<Layout, CoreError> {
+        let lake = &self.lake.keeping_log();
+        let table = open(lake).await?;
+        let latest = self.reading.clone().layout(lake, &table.protocol, &table.metadata)?;
+        let Some(mut replay) = Replay::new(&table, &latest) else { return Ok(latest) };
+        replay.begin(lake, version).await?;
+        Ok(replay.own_layout().map_or(latest, |own| Layout::clone(own)))
     }
 
     async fn layout(&self) -> Result<Layout, CoreError> {
