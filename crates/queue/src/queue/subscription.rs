@@ -289,14 +289,14 @@ impl SubscriptionControl {
 
     fn metrics_with(&self, activity: &Activity) -> ConsumerMetrics {
         let deliveries = self.handle.deliveries();
-        ConsumerMetrics::new(activity, &deliveries, &self.handle.progress.lock(), &self.handle.lake)
+        ConsumerMetrics::new(activity, &deliveries, &self.handle.progress.lock(), self.handle.lake())
     }
 
     fn add_to(&self, page: &mut Page) {
-        let (activity, name) = (self.handle.activity(), &self.handle.name.to_string());
+        let (activity, name) = (self.handle.activity(), &self.handle.name().to_string());
         let Activity { cursor_writes, waits, .. } = activity;
         let more = SubscriptionFigures { name, backlog: *self.backlog.lock(), cursor_writes, waits };
-        page.add_subscription(&self.handle.lake.describe(), &self.metrics_with(&activity), &more);
+        page.add_subscription(&self.handle.lake().describe(), &self.metrics_with(&activity), &more);
     }
 
     async fn count_backlog(self, registry: Arc<Registry>) {
@@ -305,7 +305,7 @@ impl SubscriptionControl {
         loop {
             let counted = Box::pin(self.statistics()).await;
             if let (false, Err(error)) = (has_failed, &counted) {
-                tracing::warn!("subscription {}: the backlog is not known: {error}", self.handle.name);
+                tracing::warn!("subscription {}: the backlog is not known: {error}", self.handle.name());
             }
             has_failed = counted.is_err();
             *self.backlog.lock() = counted.ok().map(|statistics| statistics.backlog);

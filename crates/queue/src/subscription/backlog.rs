@@ -12,7 +12,7 @@ use tokio::sync::{OnceCell, Semaphore};
 
 use super::SubscriptionType;
 use super::cursor::{Cursor, Offset};
-use super::slots::{SLOTS, Slot, slots_by_key};
+use super::slot::{SLOTS, Slot, slots_by_key};
 use super::state::State;
 use crate::blocking::offload;
 use crate::consume::position::Position;

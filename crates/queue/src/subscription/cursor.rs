@@ -31,6 +31,11 @@ impl Position {
         }
     }
 
+    /// The offsets of so many messages from here on.
+    pub(super) fn offsets(self, messages: u64) -> Range<Offset> {
+        self.offset()..self.skip(messages).offset()
+    }
+
     /// From here to the end of the data file, whatever its length.
     pub(super) fn rest_of_file(self) -> Range<Offset> {
         self.offset()..Self { message: 0, ..self }.offset() + (1 << MESSAGE_BITS)

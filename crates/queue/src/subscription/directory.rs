@@ -26,7 +26,7 @@ use crate::table::open::Opened;
 /// A registration has the form of a member that has left, so that earlier releases know it as ours. Their
 /// coordinators delete it.
 const REGISTRATION: Uuid = Uuid::nil();
-/// The [change marker](super::changes) has that form too.
+/// The change marker has that form too.
 const CHANGE_MARKER: Uuid = Uuid::max();
 
 /// Consumers of earlier releases don't register. Before retention relies on it that there is no other subscription, so many

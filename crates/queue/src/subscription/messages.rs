@@ -5,9 +5,8 @@ use std::sync::Arc;
 
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::attempts::Failure;
 use super::cursor::Offset;
-use super::slots::{SLOTS, Slot};
+use super::slot::{SLOTS, Slot};
 use crate::consume::position::Position;
 use crate::consume::received::{BatchPart, ReceivedBatch};
 use crate::data::rows::count_within;
@@ -30,6 +29,25 @@ pub struct Messages {
     /// Grows when another consumer takes over. Of two consumers that process the same message, the one with the lower
     /// generation has lost it; a database can reject its writes by that (a fencing token).
     pub generation: u64,
+}
+
+/// How the last delivery of messages failed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Failure {
+    /// With other messages, or in an earlier consumer, which saves no more than the count.
+    #[default]
+    Together,
+    /// A single message was dropped, or its ack timeout passed. That may have been for another one's sake.
+    Dropped,
+    /// A single message was refused.
+    Refused,
+}
+
+impl Failure {
+    /// This failure if it is of one message.
+    pub(crate) fn of(self, messages: &Messages) -> Self {
+        if messages.len() > 1 { Self::Together } else { self }
+    }
 }
 
 /// The slots of a batch's messages.

@@ -11,51 +11,47 @@
 //! writes the same object, so that no later write of the previous consumer succeeds. That one finishes the messages that
 //! its handlers have, gets an error and delivers nothing more.
 //!
-//! **Several consumers** (`shared`, `key_shared`) have an object each and divide the subscription into slots; see
-//! `members`.
+//! **Several consumers** (`shared`, `key_shared`) have an object each and divide the subscription into slots.
+//!
+//! Each part imports only from those below it:
+//!
+//! ```text
+//! manage, stats, backlog   moving, deleting and watching a subscription from outside
+//! consumer                 reads the table, and does what the schedule says
+//! dead_letters             adds messages to the dead-letter table, each once
+//! ownership                who owns which messages: leases and members
+//! binding, directory       finds the subscription's objects, and checks them against the table
+//! delivery                 what is delivered next: one state machine that sends no requests
+//! state, messages          what the objects hold; what handlers get
+//! cursor, slot             what is acknowledged; how messages are divided
+//! ```
 
-mod attempts;
 mod backlog;
 mod binding;
-mod blocked;
-mod burials;
-mod changes;
 mod consumer;
 mod cursor;
 mod dead_letters;
+mod delivery;
 mod directory;
-mod handle;
-mod key_order;
 mod manage;
-mod members;
 mod messages;
-mod progress;
-mod receivers;
-mod redelivery;
-mod slots;
+mod ownership;
+mod slot;
 mod state;
 mod stats;
-mod table_reader;
-mod turns;
 
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::consume::consumer::ConsumerOptions;
-use crate::consume::received::LostFile;
-use crate::log::entry::EndOfStream;
 pub(crate) use crate::subscription_spec::SubscriptionType;
-pub use attempts::CloseReason;
-pub(crate) use attempts::Failure;
-pub(crate) use consumer::Subscription;
+pub use consumer::{Activity, SubscriptionHandle, WaitReason};
+pub(crate) use consumer::{Deliveries, Dispatcher, Progress, Receiver, Subscription, TimedWait};
+pub use delivery::{CloseReason, Delivery};
 pub(crate) use directory::list_subscriptions;
 pub(super) use directory::{mark_delete_positions, slowest_subscription};
-pub(crate) use handle::Deliveries;
-pub use handle::{Activity, SubscriptionHandle, WaitReason};
 pub(crate) use manage::{delete_subscription, seek_position, seek_subscription};
+pub(crate) use messages::Failure;
 pub use messages::Messages;
-pub(crate) use progress::{Progress, TimedWait};
-pub(crate) use receivers::{Dispatcher, Receiver};
 pub use stats::SubscriptionStats;
 pub(crate) use stats::{SubscriptionMonitor, subscription_stats};
 
@@ -92,17 +88,4 @@ impl Default for SubscriptionOptions {
             max_read_bytes: 5 << 20,
         }
     }
-}
-
-/// What a subscription delivers.
-#[derive(Debug)]
-pub enum Delivery {
-    /// Messages. They are delivered again unless they are acknowledged.
-    Messages(Messages),
-    /// A committed data file that can't be read. It is skipped.
-    Lost(LostFile),
-    /// Versions that were removed from the table before they were acknowledged. How many messages they had isn't known.
-    Removed(RangeInclusive<u64>),
-    /// A producer ended its stream.
-    End(EndOfStream),
 }

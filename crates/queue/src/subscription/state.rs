@@ -7,8 +7,8 @@ use uuid::Uuid;
 
 use super::SubscriptionOptions;
 use super::SubscriptionType;
-use super::cursor::Cursor;
-use super::slots::{Ended, Slot, SlotRecord};
+use super::cursor::{Cursor, SavedCursor};
+use super::slot::Slot;
 use crate::consume::position::Position;
 use crate::error::CoreError;
 use crate::lease::Record;
@@ -81,6 +81,52 @@ impl Serialize for State {
 impl<'de> Deserialize<'de> for State {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         Self::deserialize(deserializer)
+    }
+}
+
+/// A slot as the objects of a subscription have it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct SlotRecord {
+    /// Grows with each new owner.
+    pub generation: u64,
+    /// `None` if nobody owns it, or its owner gave it back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<Uuid>,
+    /// Who gets it when its owner has given it back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_owner: Option<Uuid>,
+    /// Whether the last owner crashed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub was_left: bool,
+    /// Messages before this position may have crashed the last owner.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub suspected_until: Option<Position>,
+    pub cursor: SavedCursor,
+}
+
+/// How many streams have ended.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Ended {
+    /// The version of the latest end.
+    pub version: u64,
+    /// Ends since a consumer last finished ([`super::Subscription::finish`]).
+    pub streams: u64,
+    /// Whether a consumer has finished since: the next one counts from 0.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_counted: bool,
+}
+
+impl Ended {
+    /// For consumers that were there when another one finished.
+    pub(super) fn continued(self) -> Self {
+        Self { is_counted: false, ..self }
+    }
+
+    /// For a consumer that starts now.
+    pub(super) fn for_new_consumer(self) -> Self {
+        Self { streams: if self.is_counted { 0 } else { self.streams }, ..self.continued() }
     }
 }
 

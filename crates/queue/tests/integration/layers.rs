@@ -18,6 +18,17 @@ const LAYERS: &[&[&str]] = &[
     &["lib", "compat", "fuzz", "simulation"],
 ];
 
+/// The parts of `subscription`, from the bottom up.
+const SUBSCRIPTION: &[&[&str]] = &[
+    &["SubscriptionOptions", "SubscriptionType"],
+    &["cursor", "slot"],
+    &["state", "messages"],
+    &["delivery", "directory", "backlog"],
+    &["ownership", "binding"],
+    &["dead_letters"],
+    &["consumer", "manage", "stats"],
+];
+
 /// Names of `compat` that can be reached without importing it.
 const RELEASED: [&str; 7] = [
     "QueueError",
@@ -51,7 +62,12 @@ fn code(source: &str) -> impl Iterator<Item = &str> {
 fn imports(source: &str, depth: usize) -> Vec<String> {
     let source = source.split("\nmod tests {").next().unwrap().replace(&"super::".repeat(depth), "crate::");
     let name = |path: &str| path.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect();
-    code(&source).flat_map(|line| line.split("crate::").skip(1)).map(name).collect()
+    let code: String = code(&source).collect::<Vec<_>>().join(" ");
+    let paths = code.split("crate::").skip(1).flat_map(|path| match path.strip_prefix('{') {
+        Some(group) => group.split('}').next().unwrap().split(',').map(str::trim).collect(),
+        None => vec![path],
+    });
+    paths.filter(|path| !path.is_empty()).map(name).collect()
 }
 
 #[test]
@@ -82,24 +98,68 @@ fn imports_point_downwards() {
     assert!(checked > 100, "only {checked} imports were found");
 }
 
-#[test]
-fn the_files_of_storage_import_in_no_circle() {
-    let storage = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/storage");
-    let mut left = Vec::new();
-    for file in files(storage.clone()) {
-        let path = file.strip_prefix(&storage).unwrap().with_extension("");
+fn folder(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("src").join(path)
+}
+
+/// Each part of a folder, with each other name in that folder that it imports.
+fn imports_within(path: &str) -> Vec<(String, String)> {
+    let (root, own, mut all) = (folder(path), format!("crate::{}::", path.replace('/', "::")), Vec::new());
+    for file in files(root.clone()) {
+        let path = file.strip_prefix(&root).unwrap().with_extension("");
         let modules: Vec<_> =
             path.iter().map(|name| name.to_str().unwrap()).filter(|name| *name != "mod").collect();
         if !modules.is_empty() && !modules.contains(&"tests") {
-            let source = fs::read_to_string(&file).unwrap().replace("crate::storage::", "crate::");
-            let others = imports(&source, modules.len()).into_iter().filter(|name| name != modules[0]);
-            left.extend(others.map(|name| (modules[0].to_owned(), name)));
+            let source = fs::read_to_string(&file).unwrap().replace(&own, &"super::".repeat(modules.len()));
+            let names = imports(&source.replace("crate::", ""), modules.len()).into_iter();
+            all.extend(names.filter(|name| name != modules[0]).map(|name| (modules[0].to_owned(), name)));
         }
     }
-    assert!(left.len() > 30, "{left:?}");
-    // An import of a file that imports nothing is part of no circle.
-    while let Some(at) = left.iter().position(|(_, to)| left.iter().all(|(from, _)| from != to)) {
-        left.swap_remove(at);
+    all
+}
+
+#[test]
+fn the_files_of_a_folder_import_in_no_circle() {
+    for (path, least) in [
+        ("storage", 30),
+        ("subscription/delivery", 5),
+        ("subscription/ownership", 2),
+        ("subscription/consumer", 5),
+    ] {
+        let mut left = imports_within(path);
+        assert!(left.len() > least, "{left:?}");
+        // An import of a file that imports nothing is part of no circle.
+        while let Some(at) = left.iter().position(|(_, to)| left.iter().all(|(from, _)| from != to)) {
+            left.swap_remove(at);
+        }
+        assert_eq!(left, []);
     }
-    assert_eq!(left, []);
+}
+
+#[test]
+fn the_parts_of_a_subscription_import_one_way() {
+    let layer = |part: &str| {
+        let found = SUBSCRIPTION.iter().position(|layer| layer.contains(&part));
+        found.unwrap_or_else(|| panic!("`{part}` is in no layer"))
+    };
+    let imports = imports_within("subscription");
+    assert!(imports.len() > 50, "{imports:?}");
+    for (from, to) in imports {
+        assert!(
+            layer(&to) < layer(&from) || (from == "directory" && to == "binding"),
+            "`{from}` imports `{to}`"
+        );
+    }
+}
+
+#[test]
+fn what_is_delivered_next_is_decided_without_a_request() {
+    for file in files(folder("subscription/delivery")).into_iter().filter(|file| !file.ends_with("tests.rs"))
+    {
+        let source = fs::read_to_string(&file).unwrap();
+        let sends = |line: &&str| {
+            ["async ", "spawn", "Lake", "Store", "Lease"].iter().any(|word| line.contains(word))
+        };
+        assert_eq!(code(&source).find(sends), None, "{file:?}");
+    }
 }

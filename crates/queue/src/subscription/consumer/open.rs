@@ -1,32 +1,29 @@
 //! Opening a subscription: takes its lease, and finds where to go on.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
-use super::Subscription;
+use super::handle::SubscriptionHandle;
+use super::progress::{Progress, WaitReason};
+use super::run::Subscription;
+use super::table_reader::Read;
 use crate::error::CoreError;
 use crate::lease::{Lease, POLL, RENEWALS, Taken, Watch};
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
 use crate::random;
 use crate::subscription::binding::bind;
-use crate::subscription::burials::Burials;
 use crate::subscription::dead_letters::DeadLetters;
+use crate::subscription::delivery::Schedule;
 use crate::subscription::directory::{cursor_object, holder, member_object, register};
-use crate::subscription::handle::{SubscriptionHandle, WaitReason};
-use crate::subscription::members::Membership;
-use crate::subscription::progress::Progress;
-use crate::subscription::slots::Slots;
+use crate::subscription::ownership::{Membership, Owner};
 use crate::subscription::state::{AgeAndIdle, State};
-use crate::subscription::table_reader::{Read, TableReader};
 use crate::subscription::{SubscriptionOptions, SubscriptionType};
 use crate::table::reading::Reading;
 
@@ -74,7 +71,7 @@ impl Subscription {
         for slot in before.slots.values_mut() {
             (slot.generation, slot.was_left) = (taken.generation(), taken.was_left);
         }
-        let mut slots = Slots::new(&options);
+        let mut slots = Schedule::new(&options);
         slots.take(&before.slots);
         slots.seeks = before.seeks;
         // A standby ends together with the consumer that it took over from.
@@ -99,39 +96,15 @@ impl Subscription {
             }
             .in_table(&place, &reading)
         });
-        let table = TableReader::new(lake, &options, &slots);
-        let burials = Burials::new(DeadLetters::new(lake, &name)?);
         let (lake, changed) = (lake.clone(), Notify::new());
-        let mut subscription = Self {
-            shared: Arc::new(SubscriptionHandle {
-                name,
-                lake,
-                options,
-                slots,
-                lease,
-                failure: Default::default(),
-                changed,
-                progress,
-                burials,
-                permits: AtomicUsize::new(0),
-            }),
-            table,
-            waiting: VecDeque::new(),
-            chosen: VecDeque::new(),
-            queue: VecDeque::new(),
-            has_dead_letters: false,
-            adding: JoinSet::new(),
-            saving: JoinSet::new(),
-            follows_last_attempt: false,
-            waits_since: None,
-            membership: None,
-            is_full: false,
-            blocked: Default::default(),
-            turns: Default::default(),
-        };
+        let owner =
+            Arc::new(Owner { name, lake, options, slots, lease, failure: Default::default(), changed });
+        let dead_letters = DeadLetters::new(owner.clone())?;
+        let mut subscription =
+            Self::new(SubscriptionHandle { owner, progress, dead_letters, permits: AtomicUsize::new(0) });
         let begun = async {
             subscription.begin(id, before).await?;
-            register(&subscription.lake, &subscription.name).await
+            register(subscription.lake(), subscription.name()).await
         };
         match begun.await {
             Ok(()) => Ok(subscription),
@@ -145,7 +118,7 @@ impl Subscription {
 
     /// Makes sure that the table can be read, and saves where a new subscription begins.
     async fn begin(&mut self, id: Uuid, before: State) -> Result<(), CoreError> {
-        let shared = self.shared.clone();
+        let shared = self.owner.clone();
         if shared.options.subscription_type.has_members() {
             self.membership = Some(Membership::join(&shared, id).await?);
             return Ok(());

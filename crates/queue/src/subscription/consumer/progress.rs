@@ -4,11 +4,74 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
-use strum::IntoEnumIterator;
+use serde::{Deserialize, Serialize};
+use strum::{EnumIter, IntoEnumIterator, IntoStaticStr};
 use tokio::time::Instant;
 
-use super::handle::{Activity, WaitReason};
 use crate::consume::received::ReceivedBatch;
+
+/// Why nothing was delivered for a while.
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    EnumIter,
+    IntoStaticStr,
+    schemars::JsonSchema,
+)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum WaitReason {
+    /// There were no messages.
+    Data,
+    /// They were being fetched.
+    Reads,
+    /// No handler had permits: processing takes longer than producing.
+    Permits,
+    /// The handler for the next key had no permits, and others had: few keys have most of the messages. Or messages
+    /// backed off, and later ones of their keys waited.
+    Keys,
+    /// Too much was unacknowledged: more gaps than `max_ack_holes`, or all that may be fetched.
+    Acknowledgements,
+    /// The lease was not renewed in time.
+    Lease,
+}
+
+/// What a consumer of a subscription has done since it was opened.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct Activity {
+    /// Messages that it acknowledged.
+    pub acknowledged: u64,
+    /// Deliveries of messages that had been delivered before.
+    pub redelivered: u64,
+    /// Messages that went to the dead-letter table.
+    pub dead_lettered: u64,
+    /// Messages that were dispatched to its handlers and aren't acknowledged.
+    pub unacknowledged: u64,
+    /// Those of them that were refused and aren't delivered again yet.
+    pub awaiting_redelivery: u64,
+    /// Versions that were removed from the table before their messages were acknowledged.
+    pub removed_versions: u64,
+    /// How often it saved its acknowledgements.
+    pub cursor_writes: u64,
+    /// How often nothing was delivered for a while.
+    pub waits: u64,
+    /// How long nothing was delivered, in seconds, by the reason.
+    pub waited_seconds: BTreeMap<WaitReason, f64>,
+}
+
+impl Activity {
+    /// Nothing was delivered for this time.
+    pub(super) fn waited(&mut self, reason: WaitReason, time: Duration) {
+        *self.waited_seconds.entry(reason).or_default() += time.as_secs_f64();
+    }
+}
 
 #[derive(Debug)]
 pub(crate) struct Progress {

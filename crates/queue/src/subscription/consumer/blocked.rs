@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::handle::SubscriptionHandle;
+use crate::subscription::ownership::Owner;
 
 /// A slow handler blocks deliveries for shorter times in normal use.
 const WARN_AFTER: Duration = Duration::from_secs(5);
@@ -40,6 +40,11 @@ impl Blocked {
         warn_at.take_if(|at| *at <= Instant::now()).map(|_| *blocker)
     }
 
+    /// Notes that no message waits to be tried alone.
+    pub(super) fn end_isolation(&mut self) {
+        self.0.take_if(|(blocker, _)| *blocker == Blocker::Isolation);
+    }
+
     /// Notes that more of the table was read. The limits are full all the time while a consumer catches up.
     pub(super) fn has_read(&mut self) {
         self.0.take_if(|(blocker, _)| matches!(blocker, Blocker::InFlight | Blocker::Fetch));
@@ -47,7 +52,7 @@ impl Blocked {
 }
 
 impl Blocker {
-    pub(super) fn warn(self, subscription: &SubscriptionHandle) {
+    pub(super) fn warn(self, subscription: &Owner) {
         let (unacknowledged, refused) = subscription.slots.lock().unacknowledged();
         let why = match self {
             Self::Fetch => {

@@ -10,11 +10,14 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use super::handle::WaitReason;
-use super::messages::Messages;
-use super::slots::handler_by_key;
-use super::{Delivery, Subscription, SubscriptionHandle, SubscriptionType};
+use super::handle::SubscriptionHandle;
+use super::progress::WaitReason;
+use super::run::Subscription;
 use crate::error::CoreError;
+use crate::subscription::SubscriptionType;
+use crate::subscription::delivery::Delivery;
+use crate::subscription::messages::Messages;
+use crate::subscription::slot::handler_by_key;
 
 /// Dispatches the messages of a subscription to several receivers.
 #[derive(Debug)]
@@ -49,7 +52,7 @@ impl Subscription {
     /// Dispatches messages to this many receivers, each with a queue of `queue_size` messages.
     pub(crate) fn dispatch(self, receivers: usize, queue_size: usize) -> (Dispatcher, Vec<Receiver>) {
         let receivers =
-            if self.shared.options.subscription_type.has_members() { receivers.max(1) } else { 1 };
+            if self.shared.owner.options.subscription_type.has_members() { receivers.max(1) } else { 1 };
         let (queue_size, shared) = (queue_size.max(1), self.shared.clone());
         let pairs = (0..receivers).map(|_| {
             let (sender, incoming) = mpsc::unbounded_channel();
@@ -87,7 +90,7 @@ impl Subscription {
             };
             if let Err(error) = dispatched {
                 // Nobody gets the subscription back to close it. The first error says what is wrong.
-                let _ = self.shared.lease.last_writes(self.shared.save()).await;
+                let _ = self.shared.owner.lease.last_writes(self.shared.save()).await;
                 return Err(error);
             }
         }
@@ -109,11 +112,11 @@ impl Subscription {
             other => return queues[0].send(other),
         };
         let has_own_keys =
-            shared.options.subscription_type == SubscriptionType::KeyShared && queues.len() > 1;
+            shared.owner.options.subscription_type == SubscriptionType::KeyShared && queues.len() > 1;
         while !messages.is_empty() {
             let (first, rest) = messages.split_at(if has_own_keys { 1 } else { usize::MAX });
             let queue = match has_own_keys {
-                true => &queues[handler_by_key(&first, queues.len())],
+                true => &queues[handler_by_key(first.part(), queues.len())],
                 false => with_most(),
             };
             let since = Instant::now();
@@ -153,7 +156,7 @@ async fn wait_for_permits(
         if queues.iter().any(|queue| queue.sender.is_closed()) {
             return Err(dropped());
         }
-        shared.changed.notified().await;
+        shared.owner.changed.notified().await;
     }
     Ok(())
 }
@@ -197,7 +200,7 @@ impl Receiver {
     fn grant(&mut self) {
         if self.left * 2 >= self.queue_size {
             self.permits.fetch_add(std::mem::take(&mut self.left), SeqCst);
-            self.shared.changed.notify_one();
+            self.shared.owner.changed.notify_one();
         }
     }
 
@@ -210,6 +213,6 @@ impl Receiver {
 impl Drop for Receiver {
     fn drop(&mut self) {
         self.incoming.close();
-        self.shared.changed.notify_one();
+        self.shared.owner.changed.notify_one();
     }
 }

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use twox_hash::XxHash64;
 
-use super::cursor::Offset;
-use super::messages::Messages;
-use super::slots::Slot;
 use crate::consume::position::Position;
+use crate::subscription::cursor::Offset;
+use crate::subscription::messages::Messages;
+use crate::subscription::slot::Slot;
 
 /// The first offset of some messages, and a serial number: after an ack timeout, a message may be here twice.
 type Id = (Offset, u64);

@@ -12,7 +12,6 @@ use bytes::Bytes;
 use parquet::arrow::ArrowWriter;
 use parquet::file::properties::WriterProperties;
 
-use super::messages::Messages;
 use crate::consume::position::Position;
 use crate::data::columns::{DATA, DEAD_LETTER, KEY, PRODUCER, SEQ};
 use crate::data::parquet_file::{CREATED_BY, checksum};
@@ -24,6 +23,7 @@ use crate::log::subscription_keys::SubscriptionName;
 use crate::produce::checkpointer::Checkpointer;
 use crate::produce::producer::ProducerOptions;
 use crate::random;
+use crate::subscription::messages::Messages;
 use crate::table::checkpoint::RecentEntries;
 use crate::table::commit::Committer;
 use crate::table::create::{NewTable, create_if_absent};
@@ -58,7 +58,7 @@ impl Dead {
 }
 
 #[derive(Debug)]
-pub(super) struct DeadLetters {
+pub(super) struct Table {
     lake: Lake,
     /// The table that the messages are from.
     origin: Lake,
@@ -68,7 +68,7 @@ pub(super) struct DeadLetters {
     checkpoints: Checkpointer,
 }
 
-impl DeadLetters {
+impl Table {
     pub(super) fn new(lake: &Lake, subscription: &SubscriptionName) -> Result<Self, CoreError> {
         let (origin, lake) = (lake.clone(), lake.dead_letters()?.bound());
         let options = ProducerOptions::default();

@@ -10,10 +10,10 @@ use std::time::Duration;
 use object_store::UpdateVersion;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::directory::change_marker;
-use super::handle::SubscriptionHandle;
-use super::state::State;
+use super::owner::Owner as SubscriptionHandle;
 use crate::lease::{LeaseObject, POLL};
+use crate::subscription::directory::change_marker;
+use crate::subscription::state::State;
 
 /// How often a member looks at the assignment during a lease, at least.
 pub(super) const POLLS_PER_LEASE: u32 = 6;
@@ -24,7 +24,7 @@ const MIN_PAUSE: Duration = Duration::from_millis(100);
 const LISTINGS: u32 = 3;
 
 /// When a member looks at the assignment, and when it lists the members if it is the coordinator.
-pub(super) struct Changes {
+pub(in crate::subscription) struct Changes {
     marker: LeaseObject<State>,
     lease: Duration,
     /// The marker as it was last read or written.
@@ -38,7 +38,7 @@ pub(super) struct Changes {
 }
 
 impl Changes {
-    pub(super) fn new(SubscriptionHandle { lake, name, options, .. }: &SubscriptionHandle) -> Self {
+    pub(crate) fn new(SubscriptionHandle { lake, name, options, .. }: &SubscriptionHandle) -> Self {
         let now = Instant::now();
         Self {
             marker: change_marker(lake, name),
@@ -54,7 +54,7 @@ impl Changes {
 
     /// Tells the other members that this one's object has changed. A hint isn't worth waiting for a store that fails, so it
     /// is written again before a later look.
-    pub(super) async fn announce(&mut self) {
+    pub(crate) async fn announce(&mut self) {
         self.touch().await;
         // The write may have hidden that of another member.
         self.members_changed();

@@ -18,17 +18,17 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::changes::{Changes, POLLS_PER_LEASE};
-use super::directory::{cursor_object, holder, member_ids, member_object, register};
-use super::handle::SubscriptionHandle;
-use super::slots::{Slot, SlotRecord};
-use super::state::{AgeAndIdle, State};
-use super::{SubscriptionOptions, SubscriptionType};
+use super::owner::Owner as SubscriptionHandle;
 use crate::consume::consumer::Consumer;
 use crate::error::CoreError;
 use crate::lease::{Lease, POLL, RENEWALS, Watch};
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::{CURSOR, SubscriptionName};
 use crate::storage::StoreError;
+use crate::subscription::directory::{cursor_object, holder, member_ids, member_object, register};
+use crate::subscription::slot::Slot;
+use crate::subscription::state::{AgeAndIdle, SlotRecord, State};
+use crate::subscription::{SubscriptionOptions, SubscriptionType};
 use crate::table::open::open_if_there;
 
 impl SubscriptionOptions {
@@ -54,14 +54,14 @@ impl SubscriptionOptions {
 
 /// A consumer's membership, kept up by a task.
 #[derive(Debug)]
-pub(super) struct Membership {
+pub(in crate::subscription) struct Membership {
     stop: oneshot::Sender<()>,
     task: JoinHandle<()>,
 }
 
 impl Membership {
     /// Joins with a consumer's own object, which must exist. When this returns, it is saved where the subscription begins.
-    pub(super) async fn join(shared: &Arc<SubscriptionHandle>, id: Uuid) -> Result<Self, CoreError> {
+    pub(crate) async fn join(shared: &Arc<SubscriptionHandle>, id: Uuid) -> Result<Self, CoreError> {
         let (stop, stopped) = oneshot::channel();
         let mut member = MemberTask {
             id,
@@ -92,7 +92,7 @@ impl Membership {
     }
 
     /// Stops following the assignment, and lets another member coordinate.
-    pub(super) async fn end(self) {
+    pub(crate) async fn end(self) {
         let _ = self.stop.send(());
         let _ = self.task.await;
     }

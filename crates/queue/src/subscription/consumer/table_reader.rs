@@ -7,12 +7,12 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
-use super::slots::Slots;
-use super::{SubscriptionOptions, SubscriptionType};
 use crate::consume::consumer::{Consumer, ConsumerOptions, Followed, Selection, Start};
 use crate::consume::position::Position;
 use crate::error::CoreError;
 use crate::log::lake::Lake;
+use crate::subscription::delivery::Schedule;
+use crate::subscription::{SubscriptionOptions, SubscriptionType};
 use crate::table::reading::Content;
 
 /// Opens the table at a position, and follows it from there.
@@ -20,7 +20,7 @@ use crate::table::reading::Content;
 pub(super) struct TableReader {
     lake: Lake,
     options: SubscriptionOptions,
-    slots: Arc<Mutex<Slots>>,
+    slots: Arc<Mutex<Schedule>>,
     /// Opens the table, if that isn't done yet.
     opening: JoinSet<Result<Consumer, CoreError>>,
     consumer: Option<Consumer>,
@@ -41,7 +41,7 @@ pub(super) enum Read {
 }
 
 impl TableReader {
-    pub(super) fn new(lake: &Lake, options: &SubscriptionOptions, slots: &Arc<Mutex<Slots>>) -> Self {
+    pub(super) fn new(lake: &Lake, options: &SubscriptionOptions, slots: &Arc<Mutex<Schedule>>) -> Self {
         let (lake, options, slots) = (lake.clone(), options.clone(), slots.clone());
         Self { lake, options, slots, opening: JoinSet::new(), consumer: None }
     }

@@ -1,0 +1,235 @@
+//! What a consumer and its handlers share: acknowledgements, refusals and statistics.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use tokio::time::sleep;
+
+use super::progress::{Activity, Progress, TimedWait, WaitReason, age};
+use crate::consume::position::Position;
+use crate::error::CoreError;
+use crate::log::lake::Lake;
+use crate::log::subscription_keys::SubscriptionName;
+use crate::subscription::dead_letters::DeadLetters;
+use crate::subscription::directory;
+use crate::subscription::messages::{Failure, Messages};
+use crate::subscription::ownership::{LEASE_POLL, Owner};
+
+/// What a consumer and its handlers share. [`crate::Subscription`] and [`crate::Receiver`] dereference to it.
+#[derive(Debug)]
+pub struct SubscriptionHandle {
+    pub(super) owner: Arc<Owner>,
+    pub(crate) progress: Arc<Mutex<Progress>>,
+    pub(super) dead_letters: DeadLetters,
+    /// How many messages the waiting handlers ask for.
+    pub(super) permits: AtomicUsize,
+}
+
+/// Counts a handler as waiting until it is dropped.
+pub(super) struct WaitingHandler<'a>(&'a AtomicUsize, usize);
+
+impl Drop for WaitingHandler<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(self.1, SeqCst);
+    }
+}
+
+/// What a consumer counts beside its [`Activity`].
+#[derive(Debug, Default)]
+pub(crate) struct Deliveries {
+    pub delivered: u64,
+    pub refused: u64,
+    pub oldest_unacknowledged: Option<Duration>,
+    pub permits: usize,
+}
+
+impl SubscriptionHandle {
+    pub(crate) fn name(&self) -> &SubscriptionName {
+        &self.owner.name
+    }
+
+    pub(crate) fn lake(&self) -> &Lake {
+        &self.owner.lake
+    }
+
+    /// Acknowledges messages: they are not delivered again once that is saved, which is after `ack_interval` or
+    /// [`SubscriptionHandle::flush`]. Returns how many were not acknowledged before.
+    pub fn ack(&self, messages: &Messages) -> u64 {
+        let new = self.owner.slots.lock().ack(messages);
+        self.owner.changed.notify_one();
+        new
+    }
+
+    /// Acknowledges all messages up to the last of these, in table order.
+    pub(crate) fn ack_up_to(&self, messages: &Messages) -> Result<u64, CoreError> {
+        let subscription_type = self.owner.options.subscription_type;
+        if subscription_type.has_members() {
+            return Err(CoreError::NotCumulative { name: self.owner.name.clone(), subscription_type });
+        }
+        let new = self.owner.slots.lock().ack_cumulative(messages);
+        self.owner.changed.notify_one();
+        Ok(new)
+    }
+
+    /// Refuses messages (a negative acknowledgement): they are delivered again after `nack_delay`, or to the next consumer.
+    /// With `max_redeliveries`, several come again in smaller batches.
+    pub fn nack(&self, messages: Messages) {
+        self.fail(Failure::Refused.of(&messages), messages, None);
+    }
+
+    /// Has messages come again after `delay`, or as the options say. A delay and a backoff keep the order of their keys.
+    pub(crate) fn fail(&self, failure: Failure, messages: Messages, delay: Option<Duration>) {
+        self.owner.slots.lock().fail(failure, messages, delay);
+        self.owner.changed.notify_one();
+    }
+
+    /// Makes dead letters of messages that a handler has.
+    pub(crate) fn bury(&self, messages: Messages, reason: &str) {
+        let runs = self.owner.slots.lock().bury(messages);
+        self.dead_letters.queue(runs, Some(reason));
+    }
+
+    /// Undoes the count of a delivery that the program never got, before the consumer closes.
+    pub(crate) fn take_back(&self, messages: &Messages) {
+        self.owner.slots.lock().take_back(messages);
+    }
+
+    /// Saves all acknowledgements.
+    pub(crate) async fn save(&self) -> Result<(), CoreError> {
+        self.owner.lease.flush().await
+    }
+
+    /// Adds the dead letters that are waiting, and saves all acknowledgements.
+    pub(crate) async fn save_with_dead_letters(&self) -> Result<(), CoreError> {
+        if self.dead_letters.are_waiting() {
+            // First, since the table of dead letters may be what fails or hangs.
+            self.save().await?;
+            self.dead_letters.add_waiting().await?;
+        }
+        self.save().await
+    }
+
+    /// The position before which this consumer has acknowledged all of its messages.
+    pub fn mark_delete_position(&self) -> Position {
+        self.owner.slots.lock().mark_delete().unwrap_or_default()
+    }
+
+    /// The position before which all consumers have acknowledged everything, as they have saved it.
+    pub(crate) fn saved_mark_delete(&self) -> BoxFuture<'_, Result<Position, CoreError>> {
+        Box::pin(
+            async move { Ok(directory::read(&self.owner.lake, &self.owner.name).await?.0.mark_delete()) },
+        )
+    }
+
+    /// Whether everything up to `version` is acknowledged. What other members have counts too: it comes to this one if they
+    /// have crashed.
+    pub(crate) async fn is_acknowledged_through(&self, version: u64) -> Result<bool, CoreError> {
+        let is_own_done = self.mark_delete_position().version > version;
+        if !self.owner.options.subscription_type.has_members() || !(is_own_done || self.is_standby()) {
+            return Ok(is_own_done);
+        }
+        self.save().await?;
+        Ok(self.saved_mark_delete().await?.version > version)
+    }
+
+    /// Whether this consumer has no part of the subscription, and waits to take over from another.
+    pub fn is_standby(&self) -> bool {
+        self.owner.slots.lock().mark_delete().is_none()
+    }
+
+    /// How many streams have ended since a consumer last finished ([`crate::Subscription::finish`]).
+    pub fn ended_streams(&self) -> u64 {
+        self.owner.slots.lock().ended.streams
+    }
+
+    /// Whether a stream has ended, and consumers have acknowledged everything in the table.
+    pub(crate) fn has_drained(&self) -> BoxFuture<'_, Result<bool, CoreError>> {
+        Box::pin(async move {
+            let (mark_delete, ended) = {
+                let slots = self.owner.slots.lock();
+                if slots.has_unacknowledged() {
+                    return Ok(false);
+                }
+                (slots.mark_delete(), slots.ended.version)
+            };
+            if mark_delete.is_some_and(|mark| mark.version <= ended) {
+                return Ok(false);
+            }
+            let mark_delete = match self.owner.options.subscription_type.has_members() {
+                true => self.saved_mark_delete().await?,
+                false => mark_delete.unwrap_or_default(),
+            };
+            Ok(mark_delete.version > ended
+                && self.owner.lake.read_entry(mark_delete.version).await?.is_none())
+        })
+    }
+
+    /// How many messages this consumer has acknowledged. Cheap, unlike [`SubscriptionHandle::activity`].
+    pub fn acknowledged_messages(&self) -> u64 {
+        self.owner.slots.lock().counts.acknowledged
+    }
+
+    /// What this consumer has done so far. Its time grows with the number of refused messages, so don't call it for each
+    /// message.
+    pub fn activity(&self) -> Activity {
+        let slots = self.owner.slots.lock();
+        let (unacknowledged, awaiting_redelivery) = slots.unacknowledged();
+        let cursor_writes = self.owner.lease.writes();
+        Activity {
+            acknowledged: slots.counts.acknowledged,
+            redelivered: slots.counts.redelivered,
+            dead_lettered: slots.counts.dead_lettered,
+            unacknowledged,
+            awaiting_redelivery,
+            cursor_writes,
+            ..self.progress.lock().activity.clone()
+        }
+    }
+
+    pub(crate) fn deliveries(&self) -> Deliveries {
+        let slots = self.owner.slots.lock();
+        Deliveries {
+            delivered: slots.counts.delivered,
+            refused: slots.counts.refused,
+            oldest_unacknowledged: slots.oldest_unacknowledged().map(age),
+            permits: self.permits.load(SeqCst),
+        }
+    }
+
+    pub(super) fn waiting_handler(&self, max: usize) -> WaitingHandler<'_> {
+        let permits = max.min(self.owner.options.max_entries).clamp(1, u16::MAX.into());
+        self.permits.fetch_add(permits, SeqCst);
+        WaitingHandler(&self.permits, permits)
+    }
+
+    pub(super) fn has_waiting_handler(&self) -> bool {
+        self.permits.load(SeqCst) > 0
+    }
+
+    /// The next messages for a handler; `None` if its queue is empty. `left` grows by how many left the queue.
+    pub(super) async fn next(
+        &self,
+        queue: &mut VecDeque<Messages>,
+        max: usize,
+        left: &mut usize,
+    ) -> Result<Option<Messages>, CoreError> {
+        if queue.is_empty() {
+            return Ok(None);
+        }
+        self.wait_for_lease().await?;
+        Ok(self.owner.slots.lock().deliver(queue, max, left))
+    }
+
+    /// Waits while the lease has run out and may still be renewed: until the store's timeouts end a renewal.
+    pub(super) async fn wait_for_lease(&self) -> Result<(), CoreError> {
+        while !self.owner.has_lease()? {
+            let _wait = TimedWait::new(&self.progress, WaitReason::Lease);
+            sleep(LEASE_POLL).await;
+        }
+        Ok(())
+    }
+}

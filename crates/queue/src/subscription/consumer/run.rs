@@ -1,0 +1,364 @@
+//! A consumer's loop: it asks the schedule for the next step, and sends the requests or waits as that step needs.
+
+use std::collections::VecDeque;
+use std::ops::Deref;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until, timeout};
+
+use super::blocked::{Blocked, Blocker};
+use super::handle::SubscriptionHandle;
+use super::progress::{TimedWait, WaitReason};
+use super::table_reader::{Read, TableReader};
+use crate::consume::consumer::Followed;
+use crate::consume::received::Received;
+use crate::error::CoreError;
+use crate::subscription::delivery::{CloseReason, Delivery, Step};
+use crate::subscription::messages::Messages;
+use crate::subscription::ownership::{Changes, Membership};
+
+/// A consumer of a subscription.
+#[derive(Debug)]
+pub(crate) struct Subscription {
+    pub(super) shared: Arc<SubscriptionHandle>,
+    pub(super) table: TableReader,
+    /// Messages for the caller of [`Subscription::receive`].
+    queue: VecDeque<Messages>,
+    /// Whether messages have exceeded `max_redeliveries`, and may not be in the dead-letter table yet.
+    has_dead_letters: bool,
+    /// Adds dead letters, and ends only with an error.
+    adding: JoinSet<CoreError>,
+    /// Saves the deliveries that were counted last. As a task, it also finishes for a caller with a short timeout.
+    saving: JoinSet<Result<(), CoreError>>,
+    /// Whether the next delivery is counted and that isn't saved yet.
+    must_save: bool,
+    /// For `shared` and `key_shared`.
+    pub(super) membership: Option<Membership>,
+    blocked: Blocked,
+}
+
+impl Deref for Subscription {
+    type Target = SubscriptionHandle;
+
+    fn deref(&self) -> &SubscriptionHandle {
+        &self.shared
+    }
+}
+
+/// The longest wait before its reason is looked at again.
+const LONGEST_WAIT: Duration = Duration::from_millis(200);
+
+impl Subscription {
+    pub(super) fn new(shared: SubscriptionHandle) -> Self {
+        Self {
+            table: TableReader::new(&shared.owner.lake, &shared.owner.options, &shared.owner.slots),
+            shared: Arc::new(shared),
+            queue: VecDeque::new(),
+            has_dead_letters: false,
+            adding: JoinSet::new(),
+            saving: JoinSet::new(),
+            must_save: false,
+            membership: None,
+            blocked: Blocked::default(),
+        }
+    }
+
+    /// What the handlers share.
+    pub(crate) fn handle(&self) -> Arc<SubscriptionHandle> {
+        self.shared.clone()
+    }
+
+    /// Waits for the next messages, and returns at most `max`. Cancel safe.
+    pub(crate) async fn receive(&mut self, max: usize) -> Result<Delivery, CoreError> {
+        self.receive_ahead(max, max).await
+    }
+
+    /// The same, but dispatches up to `ahead` messages at a time, which looks at all slots once for all of them. Each is
+    /// still delivered, and counted, only when it is returned. With `max_redeliveries` nothing is dispatched ahead, since
+    /// deliveries may be counted then.
+    pub(crate) async fn receive_ahead(&mut self, max: usize, ahead: usize) -> Result<Delivery, CoreError> {
+        let shared = self.shared.clone();
+        let ahead = if shared.owner.options.max_redeliveries.is_none() { ahead } else { max };
+        loop {
+            if shared.owner.options.max_redeliveries.is_none()
+                && self.queue.front().is_some_and(|next| next.redeliveries == 0)
+            {
+                self.put_redeliveries_first(max);
+            }
+            if let Some(messages) = shared.next(&mut self.queue, max, &mut 0).await? {
+                return Ok(Delivery::Messages(messages));
+            }
+            let _waiting = shared.waiting_handler(max);
+            match self.next_delivery(ahead).await? {
+                Delivery::Messages(messages) => self.queue.push_back(messages),
+                other => return Ok(other),
+            }
+        }
+    }
+
+    /// The next messages for any handler, at most `max`. Cancel safe.
+    fn next_delivery(&mut self, max: usize) -> BoxFuture<'_, Result<Delivery, CoreError>> {
+        Box::pin(self.next_delivery_unboxed(max))
+    }
+
+    pub(super) async fn next_delivery_unboxed(&mut self, max: usize) -> Result<Delivery, CoreError> {
+        let (shared, max) = (self.shared.clone(), max.min(self.owner.options.max_entries));
+        loop {
+            shared.wait_for_lease().await?;
+            self.wait_for_dead_letters().await?;
+            self.wait_for_save().await?;
+            if shared.owner.slots.lock().is_turn_of_new_messages() {
+                self.look_for_new_messages()?;
+            }
+            let step = shared.owner.slots.lock().next(max);
+            match step {
+                Step::Deliver(delivery) => {
+                    self.blocked.end_isolation();
+                    if let Delivery::Removed(gone) = &delivery {
+                        shared.progress.lock().activity.removed_versions += gone.end() + 1 - gone.start();
+                    }
+                    return Ok(delivery);
+                }
+                Step::Save => self.must_save = true,
+                Step::Bury(runs) => {
+                    shared.dead_letters.queue(runs, None);
+                    self.has_dead_letters = true;
+                }
+                Step::ReadFrom(position) => self.table.resume(position),
+                Step::WaitForHandlers => {
+                    self.note_blocker(Some(Blocker::Isolation));
+                    let _wait = TimedWait::new(&shared.progress, WaitReason::Acknowledgements);
+                    // Nothing notifies of a slot that was lost.
+                    let _ = timeout(LONGEST_WAIT, shared.owner.changed.notified()).await;
+                }
+                Step::Wait => self.wait().await?,
+            }
+        }
+    }
+
+    /// Lets messages that are due again pass the new ones that were dispatched ahead.
+    fn put_redeliveries_first(&mut self, max: usize) {
+        let due = self.owner.slots.lock().take_redeliveries(max.min(self.owner.options.max_entries), true);
+        if let Some(due) = due {
+            self.queue.push_front(due);
+            if self.owner.options.nack_delay.is_zero() && self.owner.slots.lock().is_turn_of_new_messages() {
+                self.note_blocker(Some(Blocker::Redeliveries));
+            }
+        }
+    }
+
+    /// Reads new messages if that needs no wait, so that they can take their turn.
+    fn look_for_new_messages(&mut self) -> Result<(), CoreError> {
+        while self.owner.slots.lock().wants_messages() {
+            let Some(read) = self.table.next().now_or_never() else { break };
+            self.take(read?)?;
+        }
+        if !self.owner.slots.lock().has_unsent() {
+            self.note_blocker(self.blocker());
+        } else if self.owner.options.nack_delay.is_zero() {
+            self.note_blocker(Some(Blocker::Redeliveries));
+        }
+        Ok(())
+    }
+
+    /// What keeps the next messages of the table from being read.
+    fn blocker(&self) -> Option<Blocker> {
+        if self.owner.slots.lock().is_full() {
+            Some(Blocker::Holes)
+        } else if self.table.is_full() {
+            Some(Blocker::InFlight)
+        } else if self.table.is_fetching() {
+            Some(Blocker::Fetch)
+        } else {
+            self.owner.slots.lock().is_handing_over().then_some(Blocker::HandOver)
+        }
+    }
+
+    fn note_blocker(&mut self, blocker: Option<Blocker>) {
+        if let Some(blocker) = self.blocked.note(blocker) {
+            blocker.warn(&self.owner);
+        }
+    }
+
+    /// Waits until there may be something to deliver, and notes why.
+    async fn wait(&mut self) -> Result<(), CoreError> {
+        let (shared, since) = (self.shared.clone(), Instant::now());
+        let next_redelivery = shared.owner.slots.lock().next_redelivery();
+        let idle =
+            if shared.owner.slots.lock().has_held_messages() { WaitReason::Keys } else { WaitReason::Data };
+        let until = next_redelivery.into_iter().chain([since + LONGEST_WAIT]).min().unwrap_or(since);
+        let is_full = shared.owner.slots.lock().is_full();
+        let is_held_up = is_full || self.table.is_full();
+        self.note_blocker(self.blocker().filter(|_| shared.has_waiting_handler()));
+        let reason = match is_held_up {
+            true => WaitReason::Acknowledgements,
+            false if self.table.is_fetching() => WaitReason::Reads,
+            false => idle,
+        };
+        shared.progress.lock().begin_wait(reason, since);
+        let mut wait = Wait { subscription: self, since, is_held_up, idle, fetch_took: None };
+        tokio::select! {
+            biased;
+            read = wait.subscription.table.next(), if !is_full => {
+                let read = read?;
+                wait.fetch_took = Some(wait.subscription.table.fetch_took());
+                wait.subscription.take(read)?;
+            }
+            () = shared.owner.changed.notified() => {}
+            () = sleep_until(until) => {}
+        }
+        Ok(())
+    }
+
+    /// Waits until the delivery that was counted in advance is saved. Cancel safe.
+    async fn wait_for_save(&mut self) -> Result<(), CoreError> {
+        if self.must_save && self.saving.is_empty() {
+            let shared = self.shared.clone();
+            self.saving.spawn(async move { shared.save().await });
+        }
+        while self.must_save
+            && let Some(saved) = self.saving.join_next().await
+        {
+            saved.map_err(CoreError::from)??;
+            self.must_save = false;
+        }
+        Ok(())
+    }
+
+    /// Waits for the messages that exceeded `max_redeliveries`, and fails if any dead letter can't be added. Cancel safe.
+    async fn wait_for_dead_letters(&mut self) -> Result<(), CoreError> {
+        if self.adding.is_empty() {
+            let shared = self.shared.clone();
+            self.adding.spawn(async move { shared.dead_letters.keep_adding().await });
+        }
+        let mut ended = self.adding.try_join_next();
+        while ended.is_none() && self.has_dead_letters && self.shared.dead_letters.are_waiting() {
+            let _wait = TimedWait::new(&self.shared.progress, WaitReason::Acknowledgements);
+            tokio::select! {
+                biased;
+                failure = self.adding.join_next() => ended = failure,
+                () = self.shared.owner.changed.notified() => {}
+            }
+        }
+        if let Some(failure) = ended {
+            return Err(failure?);
+        }
+        self.has_dead_letters = false;
+        Ok(())
+    }
+
+    /// Gives the schedule what was read.
+    pub(super) fn take(&mut self, read: Read) -> Result<(), CoreError> {
+        self.blocked.has_read();
+        let mut slots = self.owner.slots.lock();
+        match read {
+            Read::Opened(latest) => slots.opened(latest),
+            Read::Removed(versions) => slots.read(Delivery::Removed(versions)),
+            Read::Followed(Followed::Received(Received::Batch(batch))) => {
+                let committed = self.progress.lock().has_read(&batch);
+                slots.read_batch(batch, committed)?;
+            }
+            Read::Followed(Followed::Received(Received::Lost(file))) => slots.read(Delivery::Lost(file)),
+            Read::Followed(Followed::Received(Received::End(end))) => slots.read(Delivery::End(end)),
+            Read::Followed(Followed::Version(version)) => slots.read_end_of_version(version),
+            Read::Followed(Followed::Nothing) => {}
+        }
+        Ok(())
+    }
+
+    /// Saves all acknowledgements, whatever has failed before, and gives the subscription back.
+    pub(crate) async fn close(self) -> Result<(), CoreError> {
+        self.close_with(CloseReason::Finished).await
+    }
+
+    pub(crate) fn close_with(self, reason: CloseReason) -> BoxFuture<'static, Result<(), CoreError>> {
+        Box::pin(self.close_unboxed(reason))
+    }
+
+    async fn close_unboxed(mut self, reason: CloseReason) -> Result<(), CoreError> {
+        // The last delivery may have been the last of its version.
+        if let Some(Ok(Read::Followed(Followed::Version(version)))) = self.table.next().now_or_never() {
+            self.owner.slots.lock().read_end_of_version(version);
+        }
+        let shared = self.shared.clone();
+        let writes = async {
+            self.add_last_dead_letters().await?;
+            if let Some(membership) = self.membership.take() {
+                membership.end().await;
+            }
+            shared.owner.slots.lock().close(reason, &self.queue);
+            shared.owner.lease.end().await?;
+            if shared.owner.options.subscription_type.has_members() {
+                Changes::new(&shared.owner).announce().await;
+            }
+            Ok(())
+        };
+        shared.owner.lease.last_writes(writes).await
+    }
+
+    async fn add_last_dead_letters(&mut self) -> Result<(), CoreError> {
+        let refused = self.owner.slots.lock().bury_refused();
+        if (!self.dead_letters.are_waiting() && refused.is_empty()) || self.owner.lease.is_over().is_some() {
+            return Ok(());
+        }
+        // First, since the table of dead letters may be what fails or hangs.
+        self.save().await?;
+        self.dead_letters.queue(refused, None);
+        // After an error the lease runs out, so that the next consumer looks whether they were added.
+        self.dead_letters.add_waiting().await
+    }
+
+    /// Like [`Subscription::close`], for a consumer that has seen all streams end: the next one counts ends from 0.
+    pub(crate) async fn finish(self) -> Result<(), CoreError> {
+        self.owner.slots.lock().ended.is_counted = true;
+        self.close().await
+    }
+}
+
+/// Notes a wait when it ends, also by the caller's timeout. A member whose idle time is missing seems busy, and loses slots.
+struct Wait<'a> {
+    subscription: &'a mut Subscription,
+    since: Instant,
+    is_held_up: bool,
+    /// The reason for the time in which nothing is fetched.
+    idle: WaitReason,
+    /// Of what was read, if that ended the wait.
+    fetch_took: Option<Duration>,
+}
+
+impl Drop for Wait<'_> {
+    fn drop(&mut self) {
+        let Subscription { shared, table, .. } = &*self.subscription;
+        let (took, mut progress) = (self.since.elapsed(), shared.progress.lock());
+        if self.fetch_took.is_none()
+            && !self.is_held_up
+            && self.idle == WaitReason::Data
+            && table.has_caught_up()
+        {
+            progress.has_caught_up();
+        }
+        let activity = progress.end_wait();
+        activity.waits += 1;
+        if !shared.has_waiting_handler() {
+            activity.waited(WaitReason::Permits, took);
+        } else if self.is_held_up {
+            activity.waited(WaitReason::Acknowledgements, took);
+        } else {
+            let so_far = if table.is_fetching() { took } else { Duration::ZERO };
+            let reads = self.fetch_took.unwrap_or(so_far).min(took);
+            activity.waited(WaitReason::Reads, reads);
+            activity.waited(self.idle, took - reads);
+        }
+    }
+}
+
+impl Drop for Subscription {
+    /// Handlers may outlive it with what they share, and must not keep the lease alive.
+    fn drop(&mut self) {
+        self.owner.lease.abandon();
+    }
+}

@@ -1,0 +1,106 @@
+//! The messages on their way to the dead-letter table: those that exceeded `max_redeliveries`, and those that a handler
+//! buried. A task adds them, so that this depends on no call of the program. They are acknowledged once they are there.
+
+mod table;
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio::time::sleep;
+
+use self::table::{Dead, Table};
+use super::delivery::MAX_DEAD_LETTERS;
+use super::messages::Messages;
+use super::ownership::{LEASE_POLL, Owner};
+use crate::error::CoreError;
+
+/// A longer reason is cut, since each dead letter of a batch has a copy.
+const MAX_REASON_BYTES: usize = 16 << 10;
+
+#[derive(Debug)]
+pub(super) struct DeadLetters {
+    owner: Arc<Owner>,
+    /// Runs. Only the holder of `table` removes any.
+    waiting: Mutex<Vec<Dead>>,
+    has_more: Notify,
+    table: tokio::sync::Mutex<Table>,
+}
+
+impl DeadLetters {
+    pub(super) fn new(owner: Arc<Owner>) -> Result<Self, CoreError> {
+        let table = Table::new(&owner.lake, &owner.name)?.into();
+        Ok(Self { owner, waiting: Mutex::default(), has_more: Notify::new(), table })
+    }
+
+    pub(super) fn are_waiting(&self) -> bool {
+        !self.waiting.lock().is_empty()
+    }
+
+    /// Queues runs that the schedule has given up. They have no reason if they were delivered too often.
+    pub(super) fn queue(&self, runs: Vec<Messages>, reason: Option<&str>) {
+        let reason: Option<Arc<str>> = reason.map(|reason| {
+            let end = (0..=MAX_REASON_BYTES.min(reason.len())).rfind(|end| reason.is_char_boundary(*end));
+            reason[..end.unwrap_or(0)].into()
+        });
+        self.waiting
+            .lock()
+            .extend(runs.into_iter().map(|messages| Dead { messages, reason: reason.clone() }));
+        self.has_more.notify_one();
+    }
+
+    /// Adds dead letters as they come, until that fails.
+    pub(super) async fn keep_adding(&self) -> CoreError {
+        loop {
+            if let Err(error) = self.add_waiting().await {
+                return error;
+            }
+            self.has_more.notified().await;
+        }
+    }
+
+    /// Adds the dead letters that are waiting now. Cancel safe.
+    pub(super) async fn add_waiting(&self) -> Result<(), CoreError> {
+        let mut table = self.table.lock().await;
+        let mut left = self.waiting.lock().len();
+        while left > 0 {
+            while !self.owner.has_lease()? {
+                sleep(LEASE_POLL).await;
+            }
+            let (runs, dead) = self.next_commit(left);
+            // Slots of a shared subscription also move without a crash, and are then read again.
+            let may_be_there = self.owner.options.subscription_type.has_members() || {
+                let slots = self.owner.slots.lock();
+                dead.iter().any(|dead| slots.is_suspected(&dead.messages))
+            };
+            if !dead.is_empty() {
+                let seeks = self.owner.slots.lock().seeks;
+                Box::pin(table.add(&dead, seeks, may_be_there)).await?;
+            }
+            for Dead { messages, .. } in dead {
+                self.owner.slots.lock().buried(&messages);
+            }
+            self.waiting.lock().drain(..runs);
+            self.owner.changed.notify_one();
+            left -= runs;
+        }
+        Ok(())
+    }
+
+    /// How many of the first `max` runs the next commit is for, and those of their messages that are still unacknowledged.
+    fn next_commit(&self, max: usize) -> (usize, Vec<Dead>) {
+        let (waiting, slots) = (self.waiting.lock(), self.owner.slots.lock());
+        let mut positions = HashSet::new();
+        // After an ack timeout, two handlers may bury the same message. By the next commit it is acknowledged.
+        let fit = waiting.iter().take(max).take_while(|dead| {
+            positions.len() < MAX_DEAD_LETTERS && dead.messages.positions().all(|next| positions.insert(next))
+        });
+        let runs = fit.count();
+        let open = waiting[..runs].iter().flat_map(|Dead { messages, reason }| {
+            let parts = slots.unacknowledged_parts(messages).into_iter();
+            parts.map(|messages| Dead { messages, reason: reason.clone() })
+        });
+        (runs, open.collect())
+    }
+}

@@ -1,0 +1,89 @@
+//! Finds the bad message among several that fail together, so that it becomes a dead letter alone (`max_redeliveries`).
+//!
+//! With each redelivery a batch is smaller, down to one message on the last attempt. A handler may gather deliveries, so
+//! these also wait until it has nothing else, unless it has refused that very message.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::subscription::SubscriptionOptions;
+use crate::subscription::messages::{Failure, Messages};
+
+/// How long handlers may keep other messages before an isolated one is delivered all the same.
+const LONGEST_ISOLATION: Duration = Duration::from_secs(300);
+
+/// Why a consumer of a subscription is closed. With `max_redeliveries`, that decides which deliveries count as attempts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum CloseReason {
+    /// The program is done. Deliveries of the messages that it still has don't count.
+    #[default]
+    Finished,
+    /// A signal, a cancellation or an outage stops it. Nor do those of messages that it has just dropped.
+    Interrupted,
+    /// It has failed, perhaps because of a message that it has. Their deliveries count, as after a crash.
+    Failed,
+}
+
+impl Messages {
+    /// How long they back off after a failure, for which a handler may have given a delay; `None` if they don't.
+    pub(super) fn backoff(&self, delay: Option<Duration>, options: &SubscriptionOptions) -> Option<Duration> {
+        let doubled = || options.nack_delay.saturating_mul(2u32.saturating_pow(self.redeliveries));
+        let backoff = delay.or_else(|| options.max_backoff.map(|longest| doubled().min(longest)))?;
+        // A dead letter has no further attempt to wait for.
+        let is_dead = |limit| self.clone().redelivered().are_exhausted(limit);
+        Some(if options.max_redeliveries.is_some_and(is_dead) { Duration::ZERO } else { backoff })
+    }
+
+    /// Whether they are dead letters. Messages that fail together get an attempt alone even with a limit of 0.
+    pub(super) fn are_exhausted(&self, max_redeliveries: u32) -> bool {
+        self.redeliveries > max_redeliveries.max(u32::from(self.failure == Failure::Together))
+    }
+
+    /// How many of them are delivered at once: from `max_entries` down to one on the last attempt.
+    pub(super) fn batch_limit(&self, max_redeliveries: u32, max_entries: usize) -> usize {
+        let attempts_left = 1.0 - f64::from(self.redeliveries) / f64::from(max_redeliveries.max(1));
+        ((max_entries as f64).powf(attempts_left) as usize).max(1)
+    }
+
+    fn is_last_attempt(&self, max_redeliveries: u32) -> bool {
+        self.redeliveries >= max_redeliveries.max(1)
+    }
+
+    /// Whether their delivery waits until no handler has other messages.
+    fn are_isolated(&self, max_redeliveries: u32) -> bool {
+        match self.failure {
+            Failure::Together => self.redeliveries > 0,
+            // Dropping is also a way to refuse, which shouldn't hold up other handlers each time.
+            Failure::Dropped => self.is_last_attempt(max_redeliveries),
+            Failure::Refused => false,
+        }
+    }
+}
+
+/// Keeps messages that may be bad apart from others.
+#[derive(Debug, Default)]
+pub(super) struct Isolation {
+    /// Whether the last delivery was a message's last attempt, which the next must not share a handler with.
+    follows_last_attempt: bool,
+    waits_since: Option<Instant>,
+}
+
+impl Isolation {
+    /// Whether these messages are delivered only once no handler has others.
+    pub(super) fn is_needed(&self, next: &Messages, max_redeliveries: u32) -> bool {
+        self.follows_last_attempt || next.are_isolated(max_redeliveries)
+    }
+
+    /// Whether to wait on. The wait has a limit, since a handler may let go of a message only when it gets the next.
+    pub(super) fn waits(&mut self, are_handlers_busy: bool) -> bool {
+        self.waits_since = are_handlers_busy.then(|| self.waits_since.unwrap_or_else(Instant::now));
+        self.waits_since.is_some_and(|since| since.elapsed() <= LONGEST_ISOLATION)
+    }
+
+    pub(super) fn delivered(&mut self, messages: &Messages, max_redeliveries: u32) {
+        self.follows_last_attempt =
+            messages.are_isolated(max_redeliveries) && messages.is_last_attempt(max_redeliveries);
+    }
+}

@@ -1,0 +1,26 @@
+//! What is delivered next. [`Schedule`] is a state machine that sends no requests and never waits. It is told what was read,
+//! acknowledged or refused and which slots are assigned, and answers with the consumer's next [`Step`].
+//!
+//! ```text
+//!           parked for its key
+//!                  ▲▼
+//! read ▶ unsent ▶ chosen ▶ with a handler ▶ acknowledged, or a dead letter
+//!                   ▲            ▼
+//!                 waiting for redelivery
+//! ```
+//!
+//! Every move is made in `schedule`. The other files are the places where messages wait, and the rules for attempts.
+
+mod ages;
+mod attempts;
+mod key_order;
+mod redelivery;
+mod schedule;
+mod slots;
+#[cfg(test)]
+mod tests;
+mod unsent;
+
+pub use attempts::CloseReason;
+pub(super) use schedule::{MAX_DEAD_LETTERS, Schedule, Step};
+pub use unsent::Delivery;

@@ -1,0 +1,148 @@
+//! Messages that are to be delivered again: refused ones, and those that a handler keeps beyond the ack timeout.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+
+use crate::subscription::cursor::Offset;
+use crate::subscription::messages::Messages;
+use crate::subscription::slot::Slot;
+
+/// What a copy takes beside its messages, and each of them beside its content and key, in bytes.
+const BYTES_A_COPY: usize = 1 << 10;
+const BYTES_A_MESSAGE: usize = 24;
+/// So that some messages fit, however low the in-flight limit is.
+const MIN_ROOM_BYTES: usize = 1 << 20;
+
+/// Room for copies of messages that wait to come again. Without them, each would keep its whole data file within the
+/// in-flight limits, and a few would stop the subscription. The room is separate from those limits, since a large file needs
+/// all of them.
+#[derive(Debug)]
+pub(super) struct Copies(Arc<Semaphore>);
+
+impl Copies {
+    pub(super) fn new(bytes: usize) -> Self {
+        Self(Arc::new(Semaphore::new(bytes.clamp(MIN_ROOM_BYTES, Semaphore::MAX_PERMITS))))
+    }
+
+    /// The same messages, holding only their own memory. If there is no room they keep their file, so that fetching stops.
+    pub(super) fn detach(&self, messages: Messages) -> Messages {
+        if messages.is_empty() || (messages.is_copy && messages.len() == messages.batch.len()) {
+            return messages;
+        }
+        let part = messages.part();
+        let keys: usize = part.keys().flatten().map(str::len).sum();
+        let arrays = part.rows().map_or(0, |(rows, _)| rows.overhead_bytes());
+        let bytes = BYTES_A_COPY + arrays + messages.len() * BYTES_A_MESSAGE + part.size() + keys;
+        let permit =
+            u32::try_from(bytes).ok().and_then(|bytes| self.0.clone().try_acquire_many_owned(bytes).ok());
+        permit.and_then(|permit| messages.copy(permit).ok()).unwrap_or(messages)
+    }
+}
+
+/// Messages by the time of their redelivery.
+#[derive(Debug, Default)]
+pub(super) struct RedeliveryQueue {
+    /// Runs by their slot and first offset. The runs of a slot don't overlap.
+    runs: BTreeMap<(Slot, Offset), (Instant, Messages)>,
+    by_time: BTreeSet<(Instant, Offset, Slot)>,
+}
+
+impl RedeliveryQueue {
+    pub(super) fn is_empty(&self) -> bool {
+        self.runs.is_empty()
+    }
+
+    /// Schedules a run, instead of any earlier schedule for its messages.
+    pub(super) fn insert(&mut self, at: Instant, run: Messages) {
+        self.remove(run.slot(), &run.offsets());
+        self.add(at, run);
+    }
+
+    fn add(&mut self, at: Instant, run: Messages) {
+        if !run.is_empty() {
+            let (slot, first) = (run.slot(), run.offsets().start);
+            self.by_time.insert((at, first, slot));
+            self.runs.insert((slot, first), (at, run));
+        }
+    }
+
+    /// All runs, whenever they are due.
+    pub(super) fn runs(&self) -> impl Iterator<Item = &Messages> {
+        self.runs.values().map(|(_, run)| run)
+    }
+
+    /// When the next redelivery is due.
+    pub(super) fn first(&self) -> Option<Instant> {
+        self.by_time.first().map(|(at, ..)| *at)
+    }
+
+    /// Cancels the redelivery of a slot's messages at these offsets.
+    pub(super) fn remove(&mut self, slot: Slot, offsets: &Range<Offset>) {
+        if self.runs.is_empty() || offsets.is_empty() {
+            return;
+        }
+        // The run before the offsets may reach into them.
+        let earlier = self.runs.range((slot, 0)..(slot, offsets.end)).rev();
+        let overlapping = earlier.take_while(|(_, (_, run))| run.offsets().end > offsets.start);
+        for first in Vec::from_iter(overlapping.map(|((_, first), _)| *first)) {
+            let Some((at, run)) = self.runs.remove(&(slot, first)) else { continue };
+            self.by_time.remove(&(at, first, slot));
+            for rest in [0..offsets.start, offsets.end..Offset::MAX] {
+                self.add(at, run.within(&rest));
+            }
+        }
+    }
+
+    /// Forgets the messages of the slots that this consumer has lost.
+    pub(super) fn retain(&mut self, owns: impl Fn(Slot) -> bool) {
+        self.runs.retain(|(slot, _), _| owns(*slot));
+        self.by_time.retain(|(_, _, slot)| owns(*slot));
+    }
+
+    /// The next messages that are due, at most `max`. Messages of a slot that is no longer dispatched wait for its next owner.
+    pub(super) fn take(&mut self, max: usize, is_dispatched: impl Fn(Slot) -> bool) -> Option<Messages> {
+        while self.first()? <= Instant::now() {
+            let (at, first, slot) = self.by_time.pop_first()?;
+            if is_dispatched(slot) {
+                let (_, run) = self.runs.remove(&(slot, first))?;
+                let (due, rest) = run.split_at(max.max(1));
+                self.add(at, rest);
+                return Some(due);
+            }
+        }
+        None
+    }
+}
+
+/// How long redeliveries go first without a pause.
+const MIN_TURN: Duration = Duration::from_secs(1);
+/// New messages then go first for as long as that took, up to this.
+const MAX_TURN: Duration = Duration::from_secs(30);
+
+/// Shares the handlers' time between redeliveries and new messages. Redeliveries go first, but a few messages that take long
+/// to fail are due again before all have had their attempt, and new ones would never come.
+#[derive(Debug, Default)]
+pub(super) struct Turns {
+    redeliveries_since: Option<Instant>,
+    new_messages_until: Option<Instant>,
+}
+
+impl Turns {
+    /// Notes whether a redelivery was due.
+    pub(super) fn note(&mut self, was_due: bool) {
+        self.redeliveries_since = was_due.then(|| self.redeliveries_since.unwrap_or_else(Instant::now));
+    }
+
+    pub(super) fn is_of_new_messages(&mut self) -> bool {
+        if let Some(since) = self.redeliveries_since.take_if(|since| since.elapsed() >= MIN_TURN) {
+            self.new_messages_until = Some(Instant::now() + since.elapsed().min(MAX_TURN));
+        }
+        self.new_messages_until.take_if(|until| *until <= Instant::now());
+        self.new_messages_until.is_some()
+    }
+}

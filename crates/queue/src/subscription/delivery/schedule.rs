@@ -1,0 +1,502 @@
+//! The state machine that decides what a consumer delivers next.
+
+use std::collections::VecDeque;
+use std::mem;
+use std::ops::Deref;
+use std::time::{Duration, SystemTime};
+
+use tokio::time::Instant;
+use uuid::Uuid;
+
+use super::ages::CommitTimes;
+use super::attempts::{CloseReason, Isolation};
+use super::key_order::{KeyOrder, Turn};
+use super::redelivery::{Copies, RedeliveryQueue, Turns};
+use super::slots::Slots;
+use super::unsent::{Delivery, Unsent};
+use crate::consume::position::Position;
+use crate::consume::received::ReceivedBatch;
+use crate::error::CoreError;
+use crate::subscription::messages::{Failure, Messages};
+use crate::subscription::slot::Slot;
+use crate::subscription::state::{Ended, SlotRecord, State};
+use crate::subscription::{SubscriptionOptions, SubscriptionType};
+
+/// Dead letters in one commit, unless a single run has more.
+pub(crate) const MAX_DEAD_LETTERS: usize = 1_000;
+
+/// What the consumer has to do before it asks for the next step.
+#[derive(Debug)]
+pub(crate) enum Step {
+    Deliver(Delivery),
+    /// Save the cursors, in which the next delivery is counted already.
+    Save,
+    /// Add these runs to the dead letters.
+    Bury(Vec<Messages>),
+    /// Read the table again from here, for slots that are new.
+    ReadFrom(Position),
+    /// Wait for an acknowledgement or a refusal, since the next messages are to be tried alone.
+    WaitForHandlers,
+    /// Wait for more of the table, for a handler, or for the next redelivery.
+    Wait,
+}
+
+/// Messages since the consumer was opened.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Counts {
+    /// With redeliveries.
+    pub delivered: u64,
+    pub redelivered: u64,
+    pub acknowledged: u64,
+    /// Refused or dropped.
+    pub refused: u64,
+    pub dead_lettered: u64,
+}
+
+/// Where each of a consumer's messages is. It dereferences to its [`Slots`], which others may read but not change.
+#[derive(Debug)]
+pub(in crate::subscription) struct Schedule {
+    options: SubscriptionOptions,
+    pub(super) slots: Slots,
+    /// Whether slots were taken since the table was opened for them.
+    has_new_slots: bool,
+    unsent: Unsent,
+    /// Whether too many ack holes held back new messages at the last step.
+    is_full: bool,
+    /// Messages to deliver next, once the rules for their attempt allow it.
+    chosen: VecDeque<Messages>,
+    isolation: Isolation,
+    /// Refused messages wait here for their delay, and those that a handler has for the ack timeout.
+    redelivery: RedeliveryQueue,
+    turns: Turns,
+    key_order: KeyOrder,
+    copies: Copies,
+    commit_times: CommitTimes,
+    pub counts: Counts,
+    /// See [`State::seeks`]. It doesn't change while a consumer has slots.
+    pub seeks: u64,
+    /// Whether rows were read. A subscription that was opened before its table learns it only so.
+    pub has_rows: bool,
+    pub ended: Ended,
+}
+
+impl Deref for Schedule {
+    type Target = Slots;
+
+    fn deref(&self) -> &Slots {
+        &self.slots
+    }
+}
+
+/// Slots come and go, and the table is read.
+impl Schedule {
+    pub(crate) fn new(options: &SubscriptionOptions) -> Self {
+        Self {
+            options: options.clone(),
+            slots: Slots::default(),
+            has_new_slots: false,
+            unsent: Unsent::default(),
+            is_full: false,
+            chosen: VecDeque::new(),
+            isolation: Isolation::default(),
+            redelivery: RedeliveryQueue::default(),
+            turns: Turns::default(),
+            key_order: KeyOrder::default(),
+            copies: Copies::new(options.consumer.max_inflight_bytes),
+            commit_times: CommitTimes::default(),
+            counts: Counts::default(),
+            seeks: 0,
+            has_rows: false,
+            ended: Ended::default(),
+        }
+    }
+
+    /// Becomes the owner of slots as their last owners left them.
+    pub(crate) fn take<'a>(&mut self, slots: impl IntoIterator<Item = (&'a Slot, &'a SlotRecord)>) {
+        for (slot, record) in slots {
+            self.slots.take(*slot, record, self.options.max_redeliveries);
+        }
+    }
+
+    /// Follows an assignment: revokes the slots that others own or are to get, and takes those that are newly this
+    /// consumer's. Returns whether there are any of these.
+    pub(crate) fn follow(&mut self, assignment: &State, id: Uuid) -> bool {
+        self.seeks = assignment.seeks;
+        if self.ended.version < assignment.ended.version {
+            self.ended = assignment.ended.continued();
+        }
+        self.slots.revoke(&assignment.slots, self.options.ack_timeout);
+        // A revoked slot keeps its keys, since messages that were counted in advance would still be delivered.
+        self.key_order.retain(|slot| self.slots.owns(slot));
+        self.redelivery.retain(|slot| self.slots.owns(slot));
+        let own = assignment.slots.iter().filter(|(_, record)| record.owner == Some(id));
+        let new: Vec<_> = own.filter(|(slot, _)| !self.slots.owns(**slot)).collect();
+        let has_new = !new.is_empty();
+        self.take(new);
+        self.has_new_slots |= has_new;
+        has_new
+    }
+
+    /// The table was opened at this version, to read it for the slots.
+    pub(crate) fn opened(&mut self, latest: Option<u64>) {
+        self.slots.opened(latest);
+    }
+
+    pub(crate) fn read_batch(
+        &mut self,
+        batch: ReceivedBatch,
+        committed: SystemTime,
+    ) -> Result<(), CoreError> {
+        self.commit_times.insert(batch.position.offsets(batch.len() as u64), committed, &self.slots);
+        self.has_rows |= batch.part(0..0).rows().is_some();
+        self.unsent.push_batch(batch, &mut self.slots, self.options.subscription_type)
+    }
+
+    /// A loss or the end of a stream was read.
+    pub(crate) fn read(&mut self, delivery: Delivery) {
+        self.unsent.push(delivery);
+    }
+
+    pub(crate) fn read_end_of_version(&mut self, version: u64) {
+        self.unsent.push_end_of_version(version);
+    }
+
+    /// Gives up all slots, whatever is pending. `queue` has the messages that were dispatched and that no handler got.
+    pub(crate) fn close(&mut self, reason: CloseReason, queue: &VecDeque<Messages>) {
+        // Otherwise the next consumer would need the last version, and report it as lost once it has expired.
+        if !self.has_new_slots {
+            self.unsent.pass_ends_of_versions(&mut self.slots);
+        }
+        self.unsent = Unsent::default();
+        let chosen = mem::take(&mut self.chosen);
+        // Deliveries that closing cuts off must not bring their messages closer to the dead letters.
+        if self.options.max_redeliveries.is_some() {
+            let counted_ahead = chosen.iter().chain(queue).filter(|messages| messages.is_counted);
+            counted_ahead.for_each(|messages| self.take_back(messages));
+            if reason != CloseReason::Failed {
+                for (slot, offsets) in Vec::from_iter(self.slots.pending()) {
+                    self.redelivery.remove(slot, &offsets);
+                    self.slots.take_back(slot, offsets);
+                }
+            }
+            if reason == CloseReason::Interrupted {
+                let dropped = self.redelivery.runs().filter(|run| run.failure != Failure::Refused);
+                dropped.for_each(|run| self.slots.take_back(run.slot(), run.offsets()));
+            }
+        }
+        self.slots.is_closed = true;
+    }
+}
+
+/// The next messages are chosen.
+impl Schedule {
+    /// The next step towards a delivery of at most `max` messages.
+    pub(crate) fn next(&mut self, max: usize) -> Step {
+        loop {
+            if let Some(step) = self.attempt() {
+                return step;
+            }
+            if let Some(released) = self.key_order.take_released(max) {
+                self.chosen.push_back(released);
+                continue;
+            }
+            self.is_full = self.slots.holes() > self.options.max_ack_holes && self.slots.are_caught_up();
+            if let Some(due) = self.take_redeliveries(max, self.has_unsent()) {
+                self.chosen.push_back(due);
+                continue;
+            }
+            if self.is_full {
+                return Step::Wait;
+            }
+            if mem::take(&mut self.has_new_slots)
+                && let Some(first) = self.slots.first_unsent()
+            {
+                // Messages of the new slots may come before those that were read last.
+                self.unsent = Unsent::default();
+                return Step::ReadFrom(first);
+            }
+            match self.unsent.dispatch(max, &mut self.slots, &mut self.ended, &self.options) {
+                Some(Delivery::Messages(messages)) => self.chosen.push_back(messages),
+                Some(other) => return Step::Deliver(other),
+                None => return Step::Wait,
+            }
+        }
+    }
+
+    /// The step that the first chosen messages need; `None` if there are none.
+    ///
+    /// Deliveries are saved together with acknowledgements, so the last ones before a crash are missing. Therefore, with
+    /// `max_redeliveries`, the next consumer counts and saves its deliveries of suspected messages before it makes them.
+    fn attempt(&mut self) -> Option<Step> {
+        if let Some(limit) = self.options.max_redeliveries {
+            // `deliver` would park them too, but only after they were isolated and counted.
+            let mut chosen = mem::take(&mut self.chosen);
+            self.park_held(&mut chosen, usize::MAX);
+            self.chosen = chosen;
+            let next = self.chosen.front()?;
+            if next.are_exhausted(limit) {
+                return Some(Step::Bury(self.take_exhausted(limit)));
+            }
+            if !next.is_counted {
+                if self.isolation.is_needed(next, limit) && self.isolation.waits(self.are_handlers_busy()) {
+                    return Some(Step::WaitForHandlers);
+                }
+                let count = next.batch_limit(limit, self.options.max_entries);
+                let mut next = take_front(&mut self.chosen, count)?;
+                if self.slots.is_suspected(&next) {
+                    self.slots.count(&next);
+                    next.is_counted = true;
+                    self.chosen.push_front(next);
+                    return Some(Step::Save);
+                }
+                self.chosen.push_front(next);
+            }
+            self.isolation.delivered(self.chosen.front()?, limit);
+        }
+        self.chosen.pop_front().map(|next| Step::Deliver(Delivery::Messages(next)))
+    }
+
+    fn are_handlers_busy(&self) -> bool {
+        let (unacknowledged, waiting) = self.unacknowledged();
+        unacknowledged.saturating_sub(waiting) > self.chosen.iter().map(|next| next.len() as u64).sum()
+    }
+
+    /// The messages that are due again, unless there are new ones whose turn it is. Without a delay they always go first,
+    /// which keeps the order.
+    pub(crate) fn take_redeliveries(&mut self, max: usize, has_new: bool) -> Option<Messages> {
+        if has_new && self.turns.is_of_new_messages() && !self.options.nack_delay.is_zero() {
+            return None;
+        }
+        let due = self.take_due(max);
+        self.turns.note(due.is_some());
+        due
+    }
+
+    pub(super) fn take_due(&mut self, max: usize) -> Option<Messages> {
+        let due = self.redelivery.take(max, |slot| self.slots.has(slot))?;
+        self.slots.release(&due);
+        Some(self.copies.detach(due).redelivered())
+    }
+
+    /// All dead letters that are due, so that they share one commit.
+    fn take_exhausted(&mut self, limit: u32) -> Vec<Messages> {
+        let mut count: usize = self.chosen.iter().map(Messages::len).sum();
+        while count < MAX_DEAD_LETTERS
+            && let Some(due) = self.take_due(MAX_DEAD_LETTERS - count)
+        {
+            count += due.len();
+            self.chosen.push_back(due);
+        }
+        let dead: VecDeque<_>;
+        (dead, self.chosen) = self.chosen.drain(..).partition(|messages| messages.are_exhausted(limit));
+        dead.iter().flat_map(|messages| self.give_up(messages)).collect()
+    }
+
+    /// Parks messages from the front of `queue` until it begins with some whose turn it is, `max` at most.
+    fn park_held(&mut self, queue: &mut VecDeque<Messages>, max: usize) {
+        while !self.key_order.is_idle()
+            && let Some(next) = queue.pop_front()
+        {
+            let (turn, count) = self.key_order.turn_of(&next, max);
+            let (mut first, rest) = next.split_at(count);
+            if !rest.is_empty() {
+                queue.push_front(rest);
+            }
+            if turn == Turn::Now {
+                return queue.push_front(first);
+            }
+            if mem::take(&mut first.is_counted) {
+                self.take_back(&first);
+            }
+            let parked = if turn == Turn::AfterRefused { self.copies.detach(first) } else { first };
+            self.key_order.park(parked, turn);
+        }
+    }
+
+    /// Takes the next messages for a handler from its queue, at most `max`. Skips those that were acknowledged meanwhile, are
+    /// another consumer's or wait for their key. `left` grows by how many left the queue.
+    pub(crate) fn deliver(
+        &mut self,
+        queue: &mut VecDeque<Messages>,
+        max: usize,
+        left: &mut usize,
+    ) -> Option<Messages> {
+        let mut messages = loop {
+            self.park_held(queue, max);
+            let next = take_front(queue, max.max(1))?;
+            let delivers = self.slots.delivers(&next);
+            if delivers && !next.is_empty() && self.slots.are_open(&next) {
+                break next;
+            }
+            if !next.is_run() {
+                next.runs().rev().for_each(|run| queue.push_front(run));
+                continue;
+            }
+            let mut parts =
+                if delivers { self.slots.unacknowledged_parts(&next) } else { Vec::new() }.into_iter();
+            *left += next.len() - parts.as_slice().iter().map(Messages::len).sum::<usize>();
+            if let Some(first) = parts.next() {
+                parts.rev().for_each(|part| queue.push_front(part));
+                break first;
+            }
+        };
+        // A redelivered message may have been read under a lower generation.
+        messages.generation = self.slots.generation();
+        if !messages.is_counted {
+            self.slots.count(&messages);
+        }
+        if let Some(timeout) = self.options.ack_timeout {
+            let (at, failure) = (Instant::now() + timeout, Failure::Dropped.of(&messages));
+            messages.runs().for_each(|run| self.redelivery.insert(at, Messages { failure, ..run }));
+        }
+        *left += messages.len();
+        self.counts.delivered += messages.len() as u64;
+        if messages.redeliveries > 0 {
+            self.counts.redelivered += messages.len() as u64;
+        }
+        Some(messages)
+    }
+}
+
+/// The first messages of a queue, at most `max`.
+fn take_front(queue: &mut VecDeque<Messages>, max: usize) -> Option<Messages> {
+    let Some(longer) = queue.front_mut().filter(|first| first.len() > max) else { return queue.pop_front() };
+    let first = longer.slice(0..max);
+    longer.range.start += max;
+    Some(first)
+}
+
+/// A delivery ends.
+impl Schedule {
+    /// Returns how many were not acknowledged before.
+    pub(crate) fn ack(&mut self, messages: &Messages) -> u64 {
+        self.key_order.acknowledged(messages);
+        if !self.redelivery.is_empty() {
+            messages.by_slot(|slot, offsets, _| self.redelivery.remove(slot, &offsets));
+        }
+        let new = self.slots.ack(messages);
+        self.counts.acknowledged += new;
+        new
+    }
+
+    /// Acknowledges all messages of a slot up to the last of these. Returns how many were not acknowledged before.
+    pub(crate) fn ack_cumulative(&mut self, messages: &Messages) -> u64 {
+        self.redelivery.remove(messages.slot(), &(0..messages.offsets().end));
+        let new = self.slots.ack_cumulative(messages);
+        self.counts.acknowledged += new;
+        new
+    }
+
+    /// Has messages come again after `delay`, or as the options say. A delay and a backoff keep the order of their keys.
+    pub(crate) fn fail(&mut self, failure: Failure, messages: Messages, delay: Option<Duration>) {
+        let messages = Messages { failure, ..messages };
+        let backoff = messages.backoff(delay, &self.options);
+        let at = Instant::now() + backoff.unwrap_or(self.options.nack_delay);
+        self.counts.refused += messages.len() as u64;
+        self.slots.release(&messages);
+        if backoff.is_some() {
+            self.hold_keys(&messages);
+        }
+        // After an ack timeout, another handler may have acknowledged some of them.
+        for run in messages.runs().flat_map(|run| self.slots.unacknowledged_parts(&run)) {
+            self.redelivery.insert(at, self.copies.detach(run));
+        }
+    }
+
+    /// Has later messages with the keys of these wait until these are acknowledged, if the subscription has an order.
+    fn hold_keys(&mut self, messages: &Messages) {
+        if self.options.subscription_type != SubscriptionType::Shared {
+            let open = messages.runs().flat_map(|run| self.slots.unacknowledged_parts(&run));
+            open.for_each(|run| self.key_order.hold(&run));
+        }
+    }
+
+    /// A handler buries messages. Returns the runs to add to the dead letters.
+    pub(crate) fn bury(&mut self, messages: Messages) -> Vec<Messages> {
+        // Otherwise a later message of its key could be acknowledged durably, and this one come again after a crash.
+        if self.options.max_backoff.is_some() {
+            self.hold_keys(&messages);
+        }
+        self.give_up(&messages.redelivered())
+    }
+
+    /// The runs to add to the dead letters before the consumer closes. Only with a limit of 0 would the next consumer give
+    /// them another attempt, not knowing that they failed alone.
+    pub(crate) fn bury_refused(&mut self) -> Vec<Messages> {
+        let is_dead =
+            |run: &&Messages| self.options.max_redeliveries == Some(0) && run.failure == Failure::Refused;
+        let dead: Vec<_> = self.redelivery.runs().filter(is_dead).cloned().collect();
+        dead.into_iter().flat_map(|run| self.give_up(&run.redelivered())).collect()
+    }
+
+    /// Returns the runs that this consumer may make dead letters. They don't come again, and keep their slots until then.
+    /// Messages of a revoked slot are left to its next owner.
+    fn give_up(&mut self, messages: &Messages) -> Vec<Messages> {
+        let runs: Vec<_> = messages.runs().filter(|run| self.slots.delivers(run)).collect();
+        for run in Vec::from_iter(runs.iter().flat_map(|run| self.slots.unacknowledged_parts(run))) {
+            self.slots.hold(&run);
+            self.redelivery.remove(run.slot(), &run.offsets());
+        }
+        runs
+    }
+
+    /// These messages are in the dead-letter table.
+    pub(crate) fn buried(&mut self, messages: &Messages) {
+        self.counts.dead_lettered += messages.len() as u64;
+        self.ack(messages);
+    }
+
+    /// Undoes the count of a delivery that no handler got.
+    pub(crate) fn take_back(&mut self, messages: &Messages) {
+        messages.by_slot(|slot, offsets, _| {
+            if self.slots.is_pending(slot, &offsets) {
+                self.redelivery.remove(slot, &offsets);
+                self.slots.take_back(slot, offsets);
+            }
+        });
+    }
+}
+
+/// What the consumer needs to know to wait, and to say why it waits.
+impl Schedule {
+    /// Whether too many ack holes hold back new messages.
+    pub(crate) fn is_full(&self) -> bool {
+        self.is_full
+    }
+
+    /// Whether something that was read may be dispatched.
+    pub(crate) fn has_unsent(&self) -> bool {
+        !self.is_full && !self.unsent.is_empty()
+    }
+
+    /// Whether new messages could be dispatched if more of the table were read.
+    pub(crate) fn wants_messages(&self) -> bool {
+        !self.is_full && !self.unsent.has_messages()
+    }
+
+    /// Whether redeliveries have gone first for so long that it is the turn of new messages.
+    pub(crate) fn is_turn_of_new_messages(&mut self) -> bool {
+        self.chosen.is_empty() && self.turns.is_of_new_messages()
+    }
+
+    /// When the next redelivery is due.
+    pub(crate) fn next_redelivery(&self) -> Option<Instant> {
+        self.redelivery.first()
+    }
+
+    /// Whether messages back off, or wait for one that does.
+    pub(crate) fn has_held_messages(&self) -> bool {
+        !self.key_order.is_idle()
+    }
+
+    /// How many dispatched messages are unacknowledged, and how many of them wait for redelivery or for their key.
+    pub(crate) fn unacknowledged(&self) -> (u64, u64) {
+        let refused = self.redelivery.runs().filter(|run| !self.slots.is_pending(run.slot(), &run.offsets()));
+        (self.slots.dispatched(), refused.map(|run| run.len() as u64).sum::<u64>() + self.key_order.waiting())
+    }
+
+    /// When the first message was committed that was dispatched and isn't acknowledged.
+    pub(crate) fn oldest_unacknowledged(&self) -> Option<SystemTime> {
+        self.commit_times.of(self.slots.first_unacknowledged()?)
+    }
+}

@@ -1,0 +1,389 @@
+//! The slots that a consumer owns, each with its cursor and with how far its messages have got: dispatched, in a handler's
+//! hands, or acknowledged.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use rangemap::RangeSet;
+use tokio::time::Instant;
+use uuid::Uuid;
+
+use crate::consume::position::Position;
+use crate::subscription::cursor::{Cursor, Offset};
+use crate::subscription::messages::Messages;
+use crate::subscription::slot::Slot;
+use crate::subscription::state::SlotRecord;
+
+/// A slot that this consumer owns.
+#[derive(Debug)]
+struct OwnedSlot {
+    generation: u64,
+    cursor: Cursor,
+    /// Messages before this offset were dispatched to a handler by this consumer, or need no delivery.
+    sent: Offset,
+    /// Messages that a handler has, or that are certain to reach one or the dead letters. A revoked slot is given back when
+    /// there are none.
+    pending: RangeSet<Offset>,
+    /// Messages that were dispatched and aren't acknowledged.
+    unacknowledged: u64,
+    /// Since when another consumer is to get the slot. No more of its messages are dispatched.
+    revoked: Option<Instant>,
+    was_left: bool,
+    suspected_until: Option<Position>,
+}
+
+impl OwnedSlot {
+    fn is_revoked(&self) -> bool {
+        self.revoked.is_some()
+    }
+
+    /// Whether this owner has read these messages and may dispatch them. It may have lost the slot since, and got it back.
+    fn has_read(&self, messages: &Messages) -> bool {
+        !self.is_revoked() && messages.generation >= self.generation
+    }
+
+    /// Whether a handler may get the messages at these offsets, which were read under this generation. Of a revoked slot,
+    /// only pending ones.
+    fn delivers(&self, offsets: &Range<Offset>, generation: u64) -> bool {
+        let is_pending = || self.pending.gaps(offsets).next().is_none();
+        generation >= self.generation && (!self.is_revoked() || is_pending())
+    }
+
+    fn ack(&mut self, offsets: Range<Offset>, count: u64) -> u64 {
+        if offsets.is_empty() {
+            return 0;
+        }
+        self.pending.remove(offsets.clone());
+        let new = self.cursor.ack(offsets).min(count);
+        self.unacknowledged = self.unacknowledged.saturating_sub(new);
+        new
+    }
+
+    fn is_given_back(&self) -> bool {
+        self.is_revoked() && self.pending.is_empty()
+    }
+
+    fn save(&self, owner: Uuid, is_closed: bool) -> SlotRecord {
+        let is_given_back = is_closed || self.is_given_back();
+        SlotRecord {
+            generation: self.generation,
+            owner: (!is_given_back).then_some(owner),
+            next_owner: None,
+            was_left: false,
+            suspected_until: self.suspected_until,
+            cursor: self.cursor.save(),
+        }
+    }
+}
+
+/// The slots that a consumer owns.
+#[derive(Debug, Default)]
+pub(in crate::subscription) struct Slots {
+    held: BTreeMap<Slot, OwnedSlot>,
+    /// The highest that it ever had, so that the generations of a key never fall.
+    generation: u64,
+    /// Whether the consumer has closed, and others may take its slots.
+    pub is_closed: bool,
+}
+
+impl Slots {
+    /// Becomes the owner of a slot as its last owner left it.
+    pub(super) fn take(&mut self, slot: Slot, record: &SlotRecord, max_redeliveries: Option<u32>) {
+        let mut cursor = Cursor::from(&record.cursor);
+        // Two owners in a row crashed, and the first may not have saved its deliveries: count one more, unless that
+        // alone would make a message a dead letter.
+        let counts_it = record.was_left && max_redeliveries > Some(1);
+        if let Some(until) = record.suspected_until.filter(|_| counts_it) {
+            cursor.count_again(until.offset());
+        }
+        let held = OwnedSlot {
+            generation: record.generation,
+            sent: record.cursor.mark_delete.offset(),
+            cursor,
+            pending: RangeSet::new(),
+            unacknowledged: 0,
+            revoked: None,
+            was_left: record.was_left,
+            suspected_until: None,
+        };
+        self.generation = self.generation.max(record.generation);
+        self.held.insert(slot, held);
+    }
+
+    /// Revokes the slots that others are to get, and forgets those that were assigned anew.
+    pub(super) fn revoke(&mut self, assignment: &BTreeMap<Slot, SlotRecord>, ack_timeout: Option<Duration>) {
+        let now = Instant::now();
+        self.held.retain(|slot, held| {
+            let Some(record) = assignment.get(slot) else { return true };
+            if record.next_owner.is_some() {
+                held.revoked.get_or_insert(now);
+            }
+            // A handler that hangs must not keep the slot from its next owner.
+            if held.revoked.zip(ack_timeout).is_some_and(|(revoked, timeout)| now - revoked >= timeout) {
+                held.pending.clear();
+            }
+            held.generation >= record.generation
+        });
+    }
+
+    /// Whether this consumer owns a slot, which may be revoked.
+    pub(super) fn owns(&self, slot: Slot) -> bool {
+        self.held.contains_key(&slot)
+    }
+
+    /// The table was opened at this version, to read it for the slots.
+    pub(super) fn opened(&mut self, latest: Option<u64>) {
+        let until = Position::of_version(latest.map_or(0, |latest| latest + 1));
+        for held in self.held.values_mut() {
+            if std::mem::take(&mut held.was_left) {
+                held.suspected_until = Some(until);
+            }
+        }
+    }
+
+    /// Whether the last owner may have crashed while a handler had these messages. Deliveries are saved together with
+    /// acknowledgements, so the last ones before a crash may be missing.
+    pub(crate) fn is_suspected(&self, messages: &Messages) -> bool {
+        if self.held.values().all(|held| held.suspected_until.is_none()) {
+            return false;
+        }
+        let (first, mut is_suspected) = (messages.positions().next(), false);
+        messages.by_slot(|slot, _, _| {
+            is_suspected |= self.held.get(&slot).is_some_and(|held| first < held.suspected_until);
+        });
+        is_suspected
+    }
+
+    /// The generation of what is delivered now.
+    pub(super) fn generation(&self) -> u64 {
+        self.generation
+    }
+
+    /// Whether messages of this slot are dispatched.
+    pub(crate) fn has(&self, slot: Slot) -> bool {
+        self.held.get(&slot).is_some_and(|held| !held.is_revoked())
+    }
+
+    /// The position before which all messages of its slots are acknowledged; `None` without slots.
+    pub(crate) fn mark_delete(&self) -> Option<Position> {
+        self.held.values().map(|held| held.cursor.mark_delete()).min()
+    }
+
+    /// The first position that may have messages to dispatch; `None` without slots.
+    pub(super) fn first_unsent(&self) -> Option<Position> {
+        let held = self.held.values().filter(|held| !held.is_revoked());
+        held.map(|held| Position::of(held.sent)).min()
+    }
+
+    /// Whether nothing from this offset on was dispatched before, by any owner.
+    pub(super) fn are_new_at(&self, offset: Offset) -> bool {
+        self.held.values().all(|held| held.cursor.read() <= offset)
+    }
+
+    /// The parts of these offsets that are still to be dispatched, each with how often it was delivered.
+    pub(super) fn unsent(&self, slot: Slot, offsets: &Range<Offset>) -> Vec<(Range<Offset>, u32)> {
+        let held = self.held.get(&slot).filter(|held| !held.is_revoked());
+        let unsent =
+            |held: &OwnedSlot| held.cursor.gaps_by_deliveries(&(offsets.start.max(held.sent)..offsets.end));
+        held.map(unsent).unwrap_or_default()
+    }
+
+    /// A file was read again, and `messages` are those of it that are still to be dispatched. The rest of its offsets has
+    /// none: a message's offsets reach up to the next one of its slot, which another owner may have read in another batch.
+    pub(super) fn read_again(&mut self, offsets: &Range<Offset>, messages: &Messages) {
+        let mut unsent = BTreeMap::new();
+        messages.by_slot(|slot, offsets, _| {
+            unsent.insert(slot, offsets);
+        });
+        for (slot, held) in self.held.iter_mut().filter(|(_, held)| !held.is_revoked()) {
+            let (from, until) = (offsets.start.max(held.sent), offsets.end.min(held.cursor.read()));
+            let unsent = unsent.get(slot).cloned().unwrap_or(until..until);
+            for nothing in [from..unsent.start, unsent.end..until].into_iter().filter(|some| !some.is_empty())
+            {
+                held.cursor.ack(nothing);
+            }
+        }
+    }
+
+    /// Notes that messages are dispatched to a handler, in table order. `false`, and nothing noted, if a slot of theirs is
+    /// revoked.
+    pub(super) fn mark_sent(&mut self, messages: &Messages) -> bool {
+        let has_all = self.delivers(messages);
+        if has_all {
+            messages.by_slot(|slot, offsets, count| {
+                if let Some(held) = self.held.get_mut(&slot) {
+                    held.sent = held.sent.max(offsets.end);
+                    held.cursor.received(offsets);
+                    held.unacknowledged += count;
+                }
+            });
+        }
+        has_all
+    }
+
+    /// All messages before this position were dispatched.
+    pub(super) fn sent_until(&mut self, position: Position) {
+        let offset = position.offset();
+        for held in self.held.values_mut().filter(|held| !held.is_revoked()) {
+            held.cursor.received(offset..offset);
+            held.sent = held.sent.max(offset);
+        }
+    }
+
+    /// Messages of this slot, or of all, can't be read. Returns whether any of them was still to be dispatched.
+    pub(super) fn lost(&mut self, slot: Option<Slot>, offsets: &Range<Offset>) -> bool {
+        let held = self.held.iter_mut().filter(|(of, _)| slot.is_none_or(|slot| slot == **of));
+        let mut is_news = false;
+        for (_, held) in held.filter(|(_, held)| !held.is_revoked() && held.sent < offsets.end) {
+            let unsent = offsets.start.max(held.sent)..offsets.end;
+            is_news |= held.cursor.gaps(&unsent).next().is_some();
+            held.cursor.lost(unsent);
+            held.sent = offsets.end;
+        }
+        is_news
+    }
+
+    /// Whether a handler may get these messages.
+    pub(super) fn delivers(&self, messages: &Messages) -> bool {
+        let mut delivers = !self.is_closed;
+        messages.by_slot(|slot, offsets, _| {
+            let held = self.held.get(&slot);
+            delivers &= held.is_some_and(|held| held.delivers(&offsets, messages.generation));
+        });
+        delivers
+    }
+
+    /// Whether none of them is acknowledged.
+    pub(super) fn are_open(&self, messages: &Messages) -> bool {
+        let mut are_open = true;
+        messages.by_slot(|slot, offsets, _| {
+            let held = self.held.get(&slot);
+            are_open &= held.is_some_and(|held| held.cursor.gaps(&offsets).next().as_ref() == Some(&offsets));
+        });
+        are_open
+    }
+
+    /// Counts a delivery in advance. The handler gets the messages even if their slots are revoked meanwhile.
+    pub(super) fn count(&mut self, messages: &Messages) {
+        messages.by_slot(|slot, offsets, _| {
+            if let Some(held) = self.held.get_mut(&slot).filter(|held| held.has_read(messages)) {
+                held.cursor.deliver(offsets, messages.redeliveries + 1);
+            }
+        });
+        self.hold(messages);
+    }
+
+    /// Keeps these messages' slots from being given back until they are acknowledged or refused, or the ack timeout is over.
+    /// A slot that is revoked may be given back already.
+    pub(super) fn hold(&mut self, messages: &Messages) {
+        messages.by_slot(|slot, offsets, _| {
+            if let Some(held) = self.held.get_mut(&slot).filter(|held| held.has_read(messages)) {
+                held.pending.insert(offsets);
+            }
+        });
+    }
+
+    /// Notes that no handler has these messages any more. Ignored for a slot that this consumer has lost since, and got back.
+    pub(super) fn release(&mut self, messages: &Messages) {
+        messages.by_slot(|slot, offsets, _| {
+            if let Some(held) = self.held.get_mut(&slot).filter(|held| messages.generation >= held.generation)
+            {
+                held.pending.remove(offsets);
+            }
+        });
+    }
+
+    /// Whether a handler has any of the messages at these offsets.
+    pub(super) fn is_pending(&self, slot: Slot, offsets: &Range<Offset>) -> bool {
+        self.held.get(&slot).is_some_and(|held| held.pending.overlaps(offsets))
+    }
+
+    /// The offsets of all messages that handlers have.
+    pub(super) fn pending(&self) -> impl Iterator<Item = (Slot, Range<Offset>)> {
+        self.held.iter().flat_map(|(slot, held)| held.pending.iter().map(|offsets| (*slot, offsets.clone())))
+    }
+
+    /// Undoes the count of the last delivery of the messages at these offsets.
+    pub(super) fn take_back(&mut self, slot: Slot, offsets: Range<Offset>) {
+        if let Some(held) = self.held.get_mut(&slot) {
+            held.cursor.take_back(&offsets);
+            held.pending.remove(offsets);
+        }
+    }
+
+    /// The parts of a run that aren't acknowledged; none if this consumer has lost its slot since.
+    pub(crate) fn unacknowledged_parts(&self, run: &Messages) -> Vec<Messages> {
+        let held = self.held.get(&run.slot()).filter(|held| run.generation >= held.generation);
+        let offsets = run.offsets();
+        let parts = held.into_iter().flat_map(|held| held.cursor.gaps(&offsets)).map(|gap| run.within(&gap));
+        parts.filter(|part| !part.is_empty()).collect()
+    }
+
+    /// Returns how many were not acknowledged before.
+    pub(super) fn ack(&mut self, messages: &Messages) -> u64 {
+        if !messages.is_run() && !self.are_open(messages) {
+            return messages.runs().map(|run| self.ack(&run)).sum();
+        }
+        let mut new = 0;
+        messages.by_slot(|slot, offsets, count| {
+            if let Some(held) = self.held.get_mut(&slot) {
+                new += held.ack(offsets, count);
+            }
+        });
+        new
+    }
+
+    /// Acknowledges all messages of a slot up to the last of these. Returns how many were not acknowledged before.
+    pub(super) fn ack_cumulative(&mut self, messages: &Messages) -> u64 {
+        let held = self.held.get_mut(&messages.slot());
+        held.map_or(0, |held| held.ack(0..messages.offsets().end, u64::MAX))
+    }
+
+    /// How many gaps there are between acknowledged messages, over all slots.
+    pub(super) fn holes(&self) -> usize {
+        self.held.values().map(|held| held.cursor.holes()).sum()
+    }
+
+    /// Whether all messages that earlier owners dispatched have been dispatched again.
+    pub(super) fn are_caught_up(&self) -> bool {
+        self.held.values().all(|held| held.is_revoked() || held.sent >= held.cursor.read())
+    }
+
+    /// Whether a slot waits for a handler before it goes to its next owner.
+    pub(crate) fn is_handing_over(&self) -> bool {
+        self.held.values().any(|held| held.is_revoked() && !held.pending.is_empty())
+    }
+
+    /// Whether any dispatched message is unacknowledged.
+    pub(crate) fn has_unacknowledged(&self) -> bool {
+        self.held.values().any(|held| !held.is_revoked() && held.unacknowledged > 0)
+    }
+
+    /// How many dispatched messages are unacknowledged.
+    pub(super) fn dispatched(&self) -> u64 {
+        self.held.values().map(|held| held.unacknowledged).sum()
+    }
+
+    /// The first message that was dispatched and isn't acknowledged.
+    pub(super) fn first_unacknowledged(&self) -> Option<Offset> {
+        let open = self.held.values().filter(|held| held.unacknowledged > 0 && !held.is_given_back());
+        open.map(|held| held.cursor.mark_delete().offset()).min()
+    }
+
+    /// Whether no slot has an unacknowledged message at these offsets.
+    pub(super) fn are_acknowledged(&self, offsets: &Range<Offset>) -> bool {
+        self.held.values().all(|held| held.cursor.gaps(offsets).next().is_none())
+    }
+
+    /// The slots that are given back and have no other owner yet, each with its generation.
+    pub(crate) fn given_back(&self) -> Vec<(Slot, u64)> {
+        let given_back = self.held.iter().filter(|(_, held)| held.is_given_back());
+        given_back.map(|(slot, held)| (*slot, held.generation)).collect()
+    }
+
+    /// The slots for the consumer's object. A revoked one is given back once nothing of it is pending.
+    pub(crate) fn save(&self, owner: Uuid) -> BTreeMap<Slot, SlotRecord> {
+        self.held.iter().map(|(slot, held)| (*slot, held.save(owner, self.is_closed))).collect()
+    }
+}

@@ -1,0 +1,243 @@
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arrow_array::BinaryArray;
+use tokio::time::Instant;
+use uuid::Uuid;
+
+use super::Schedule;
+use super::redelivery::Copies;
+use crate::consume::position::Position;
+use crate::consume::received::ReceivedBatch;
+use crate::data::parquet_file::{Chunk, Data};
+use crate::subscription::messages::{Failure, Messages};
+use crate::subscription::slot::Slot;
+use crate::subscription::state::{SlotRecord, State};
+use crate::subscription::{SubscriptionOptions, SubscriptionType};
+
+const ME: Uuid = Uuid::from_u128(1);
+const OTHER: Uuid = Uuid::from_u128(2);
+
+/// The messages of a version, each of which says the slot that it is in.
+fn messages(version: u64, slots: &[Slot]) -> Messages {
+    let data = BinaryArray::from_iter(slots.iter().map(|slot| Some([*slot])));
+    let chunk = Chunk::new(Data::Bytes(data), None);
+    Messages::of_slots(ReceivedBatch::of_chunks(Position::of_version(version), vec![chunk]), slots, 1)
+}
+
+fn assignment(owner: Uuid, generation: u64, next_owner: Option<Uuid>) -> State {
+    let mut assignment = State::beginning_at(SubscriptionType::KeyShared, Position::of_version(1));
+    for slot in assignment.slots.values_mut() {
+        (slot.owner, slot.generation, slot.next_owner) = (Some(owner), generation, next_owner);
+    }
+    assignment
+}
+
+fn held() -> Schedule {
+    with_ack_timeout(None)
+}
+
+fn with_ack_timeout(ack_timeout: Option<Duration>) -> Schedule {
+    let options = SubscriptionOptions { ack_timeout, nack_delay: Duration::ZERO, ..Default::default() };
+    let mut schedule = Schedule::new(&options);
+    assert!(schedule.follow(&assignment(ME, 1, None), ME) && !schedule.follow(&assignment(ME, 1, None), ME));
+    schedule
+}
+
+fn deliver(schedule: &mut Schedule, queue: &mut VecDeque<Messages>, max: usize) -> Option<Messages> {
+    schedule.deliver(queue, max, &mut 0)
+}
+
+fn said(messages: &Messages) -> Vec<u8> {
+    messages.iter().map(|message| message[0]).collect()
+}
+
+fn owners(schedule: &Schedule, of: &[Slot]) -> Vec<Option<Uuid>> {
+    let saved = schedule.save(ME);
+    of.iter().map(|slot| saved[slot].owner).collect()
+}
+
+#[test]
+fn messages_that_are_acknowledged_one_by_one_leave_no_gap() {
+    let mut schedule = held();
+    for version in 1..=2 {
+        let all = messages(version, &[3, 5, 3, 4, 3, 5]);
+        assert!(schedule.slots.mark_sent(&all));
+        let mut queue = VecDeque::from([all]);
+        let mut pending = Vec::new();
+        while let Some(message) = deliver(&mut schedule, &mut queue, 1) {
+            pending.push(message);
+        }
+        for message in pending.iter().rev() {
+            assert_eq!((schedule.ack(message), schedule.ack(message)), (1, 0));
+        }
+        schedule.slots.sent_until(Position::of_version(version + 1));
+        assert_eq!((schedule.holes(), schedule.unacknowledged()), (0, (0, 0)));
+        assert_eq!(schedule.mark_delete(), Some(Position::of_version(version + 1)));
+    }
+}
+
+#[test]
+fn a_slot_is_given_back_once_no_handler_has_anything_of_it() {
+    let mut schedule = held();
+    let (sent, late) = messages(1, &[3, 5, 3, 4]).split_at(3);
+    assert!(schedule.slots.mark_sent(&sent));
+    let mut queue = VecDeque::from([sent]);
+    let pending = deliver(&mut schedule, &mut queue, 2).unwrap();
+    schedule.follow(&assignment(ME, 1, Some(OTHER)), ME);
+    assert!(!schedule.slots.mark_sent(&late), "what wasn't sent is for the next owner");
+    assert!(deliver(&mut schedule, &mut queue, 2).is_none(), "what waits for a handler too");
+    assert_eq!(owners(&schedule, &[3, 5, 4]), [Some(ME), Some(ME), None]);
+    assert_eq!(schedule.ack(&pending.runs().next().unwrap()), 1);
+    assert_eq!(owners(&schedule, &[3, 5, 4]), [None, Some(ME), None]);
+    // The next owner begins after it.
+    let mark = schedule.save(ME)[&3].cursor.mark_delete;
+    assert_eq!(mark, Position { message: 2, ..Position::of_version(1) });
+}
+
+#[test]
+fn a_delivery_that_was_counted_is_made_before_the_slot_is_given_back() {
+    let mut schedule = held();
+    let all = messages(1, &[3, 5]);
+    assert!(schedule.slots.mark_sent(&all));
+    let (counted, other) = all.split_at(1);
+    schedule.slots.count(&counted);
+    schedule.follow(&assignment(ME, 1, Some(OTHER)), ME);
+    assert_eq!(owners(&schedule, &[3, 5]), [Some(ME), None]);
+    let mut queue = VecDeque::from([Messages { is_counted: true, ..counted }, other]);
+    let pending = deliver(&mut schedule, &mut queue, 2).unwrap();
+    assert!(said(&pending) == [3] && deliver(&mut schedule, &mut queue, 2).is_none());
+    schedule.ack(&pending);
+    assert_eq!(owners(&schedule, &[3]), [None]);
+}
+
+#[test]
+fn what_was_read_before_a_slot_came_back_keeps_it_from_nobody() {
+    let mut schedule = held();
+    let before = messages(1, &[3]);
+    assert!(schedule.slots.mark_sent(&before));
+    schedule.follow(&assignment(OTHER, 2, None), ME);
+    schedule.follow(&assignment(ME, 3, None), ME);
+    schedule.slots.count(&before);
+    schedule.follow(&assignment(ME, 3, Some(OTHER)), ME);
+    assert_eq!(owners(&schedule, &[3]), [None]);
+}
+
+#[test]
+fn a_crash_makes_only_messages_of_its_slots_suspected() {
+    let mut schedule = held();
+    let crashed = SlotRecord { generation: 2, was_left: true, ..SlotRecord::default() };
+    schedule.take([(&3, &crashed)]);
+    schedule.opened(Some(1));
+    let [of_crashed, of_others, later] = [messages(1, &[5, 3]), messages(1, &[5, 4]), messages(2, &[3])];
+    assert!(schedule.is_suspected(&of_crashed));
+    assert!(!schedule.is_suspected(&of_others) && !schedule.is_suspected(&later));
+}
+
+#[test]
+fn a_handler_that_hangs_does_not_keep_a_slot_from_its_next_owner() {
+    let timeout = Duration::from_millis(5);
+    let mut schedule = with_ack_timeout(Some(timeout));
+    let all = messages(1, &[3]);
+    assert!(schedule.slots.mark_sent(&all));
+    let mut queue = VecDeque::from([all]);
+    deliver(&mut schedule, &mut queue, 1).unwrap();
+    schedule.follow(&assignment(ME, 1, Some(OTHER)), ME);
+    assert_eq!(owners(&schedule, &[3]), [Some(ME)]);
+    std::thread::sleep(timeout);
+    // The other one has left meanwhile.
+    schedule.follow(&assignment(ME, 1, None), ME);
+    assert_eq!(owners(&schedule, &[3]), [None]);
+}
+
+#[test]
+fn reading_goes_on_from_what_was_not_sent_and_not_from_what_is_refused() {
+    let mut schedule = held();
+    let refused = messages(1, &[3]);
+    assert!(schedule.slots.mark_sent(&refused));
+    schedule.slots.sent_until(Position::of_version(8));
+    schedule.fail(Failure::Refused, refused, Some(Duration::from_secs(60)));
+    assert_eq!(schedule.mark_delete(), Some(Position::of_version(1)));
+    assert_eq!(schedule.first_unsent(), Some(Position::of_version(8)));
+}
+
+#[test]
+fn a_slot_that_comes_back_has_nothing_of_before_delivered_twice() {
+    let mut schedule = held();
+    let before = messages(1, &[3, 5]);
+    assert!(schedule.slots.mark_sent(&before));
+    schedule.follow(&assignment(OTHER, 2, None), ME);
+    assert!(!schedule.has(3) && schedule.follow(&assignment(ME, 3, None), ME));
+    let mut queue = VecDeque::from([before]);
+    assert!(deliver(&mut schedule, &mut queue, 2).is_none());
+    let offset = Position::of_version(1).offset();
+    assert_eq!(schedule.unsent(3, &(offset..offset + 1)), [(offset..offset + 1, 0)]);
+}
+
+#[test]
+fn what_is_refused_comes_again_without_what_was_acknowledged() {
+    let mut schedule = held();
+    let all = messages(1, &[3, 5, 3, 4]);
+    assert!(schedule.slots.mark_sent(&all));
+    let mut queue = VecDeque::from([all.clone()]);
+    let pending = deliver(&mut schedule, &mut queue, 3).unwrap();
+    assert_eq!(said(&pending), [3, 5, 3]);
+    schedule.fail(Failure::Together, pending.clone(), None);
+    assert_eq!(schedule.unacknowledged(), (4, 3));
+    // Another one of slot 5 is acknowledged: what was refused of slot 3 isn't forgotten.
+    assert_eq!(schedule.ack(&pending.runs().nth(1).unwrap()), 1);
+    let mut again = Vec::new();
+    while let Some(messages) = schedule.take_due(10) {
+        assert_eq!(messages.redeliveries, 1);
+        queue.push_back(messages);
+    }
+    while let Some(messages) = deliver(&mut schedule, &mut queue, 10) {
+        again.extend(said(&messages));
+        schedule.ack(&messages);
+    }
+    again.sort_unstable();
+    assert_eq!((again, schedule.unacknowledged(), schedule.holes()), (vec![3, 3, 4], (0, 0), 0));
+}
+
+#[test]
+fn what_another_handler_acknowledged_is_not_refused() {
+    let mut schedule = held();
+    let all = messages(1, &[3, 5, 3]);
+    assert!(schedule.slots.mark_sent(&all));
+    let mut queue = VecDeque::from([all]);
+    let pending = deliver(&mut schedule, &mut queue, 3).unwrap();
+    schedule.ack(&pending.runs().nth(1).unwrap());
+    schedule.fail(Failure::Together, pending.clone(), None);
+    assert_eq!(schedule.unacknowledged(), (2, 2));
+    schedule.ack(&pending);
+    schedule.fail(Failure::Together, pending.clone(), None);
+    assert!(schedule.take_due(10).is_none());
+    assert_eq!((schedule.unacknowledged(), schedule.holes()), ((0, 0), 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_was_not_handled_in_time_comes_again() {
+    let mut schedule = with_ack_timeout(Some(Duration::from_millis(5)));
+    let all = messages(1, &[3, 5]);
+    assert!(schedule.slots.mark_sent(&all));
+    let mut queue = VecDeque::from([all]);
+    let soon = Instant::now() + Duration::from_millis(5);
+    let pending = schedule.deliver(&mut queue, 2, &mut 0).unwrap();
+    assert!(schedule.take_due(10).is_none() && schedule.next_redelivery() == Some(soon));
+    assert_eq!(schedule.unacknowledged(), (2, 0));
+    schedule.ack(&pending.runs().next().unwrap());
+    tokio::time::advance(Duration::from_millis(10)).await;
+    assert_eq!(schedule.take_due(10).map(|again| said(&again)), Some(vec![5]));
+    assert!(schedule.take_due(10).is_none());
+}
+
+#[test]
+fn a_copy_of_a_member_s_messages_has_their_positions_and_offsets() {
+    let file = Arc::into_inner(messages(1, &[9, 3, 9, 5, 3, 9, 3, 5]).batch).unwrap();
+    let own = Messages::of_slots(file.select(vec![1, 3, 4, 6, 7]).unwrap(), &[3, 5, 3, 3, 5], 1);
+    let copy = Copies::new(0).detach(own.slice(1..4));
+    assert!(copy.is_copy && said(&copy) == [5, 3, 3]);
+    let numbers = |run: Messages| [run.offsets().start, run.offsets().end].map(|at| Position::of(at).message);
+    assert_eq!(Vec::from_iter(copy.runs().map(numbers)), [[3, 7], [4, 6], [6, 7]]);
+}

@@ -1,0 +1,162 @@
+//! What was read from the table and not dispatched yet.
+
+use std::collections::VecDeque;
+use std::ops::RangeInclusive;
+
+use super::slots::Slots;
+use crate::consume::position::Position;
+use crate::consume::received::{LostFile, ReceivedBatch};
+use crate::error::CoreError;
+use crate::log::entry::EndOfStream;
+use crate::subscription::messages::Messages;
+use crate::subscription::slot::{Slot, slots_by_key};
+use crate::subscription::state::Ended;
+use crate::subscription::{SubscriptionOptions, SubscriptionType};
+
+/// What a subscription delivers.
+#[derive(Debug)]
+pub enum Delivery {
+    /// Messages. They are delivered again unless they are acknowledged.
+    Messages(Messages),
+    /// A committed data file that can't be read. It is skipped.
+    Lost(LostFile),
+    /// Versions that were removed from the table before they were acknowledged. How many messages they had isn't known.
+    Removed(RangeInclusive<u64>),
+    /// A producer ended its stream.
+    End(EndOfStream),
+}
+
+/// In table order.
+#[derive(Debug, Default)]
+pub(super) struct Unsent(VecDeque<Item>);
+
+#[derive(Debug)]
+enum Item {
+    Delivery(Delivery),
+    EndOfVersion(u64),
+}
+
+impl Unsent {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn has_messages(&self) -> bool {
+        self.0.iter().any(|item| matches!(item, Item::Delivery(Delivery::Messages(_))))
+    }
+
+    pub(super) fn push(&mut self, delivery: Delivery) {
+        self.0.push_back(Item::Delivery(delivery));
+    }
+
+    pub(super) fn push_end_of_version(&mut self, version: u64) {
+        self.0.push_back(Item::EndOfVersion(version));
+    }
+
+    /// Queues the messages of a batch that are for this consumer and still to be dispatched.
+    pub(super) fn push_batch(
+        &mut self,
+        batch: ReceivedBatch,
+        slots: &mut Slots,
+        subscription_type: SubscriptionType,
+    ) -> Result<(), CoreError> {
+        let offsets = batch.position.offsets(batch.len() as u64);
+        let generation = slots.generation();
+        if let Some(slot) = subscription_type.slot_of_file(batch.position) {
+            let all = Messages::of_slot(batch, slot, generation);
+            for (offsets, redeliveries) in slots.unsent(slot, &all.offsets()) {
+                let messages = Messages { redeliveries, ..all.within(&offsets) };
+                self.push(Delivery::Messages(messages));
+            }
+            return Ok(());
+        }
+        let by_key = slots_by_key(batch.part(0..batch.len()));
+        let are_new = slots.are_new_at(batch.position.offset());
+        let redeliveries = |(number, slot): (usize, &Slot)| match are_new {
+            true => slots.has(*slot).then_some(0),
+            false => {
+                let offset = batch.position_of(number).offset();
+                slots.unsent(*slot, &(offset..offset + 1)).first().map(|(_, times)| *times)
+            }
+        };
+        let numbers = by_key.iter().enumerate().filter_map(|of| Some((of.0 as u32, redeliveries(of)?)));
+        let (numbers, redeliveries): (Vec<_>, Vec<_>) = numbers.unzip();
+        let of_own: Vec<_> = numbers.iter().map(|number| by_key[*number as usize]).collect();
+        let own = batch.select(numbers).map_err(CoreError::Batch)?;
+        let mut rest = Messages::of_slots(own, &of_own, generation);
+        if !are_new {
+            slots.read_again(&offsets, &rest);
+        }
+        for same in redeliveries.chunk_by(|a, b| a == b) {
+            let (messages, others) = rest.split_at(same.len());
+            self.push(Delivery::Messages(Messages { redeliveries: same[0], ..messages }));
+            rest = others;
+        }
+        Ok(())
+    }
+
+    /// Takes the next that has to be delivered, at most `max` messages, and moves the cursors past what precedes it.
+    pub(super) fn dispatch(
+        &mut self,
+        max: usize,
+        slots: &mut Slots,
+        ended: &mut Ended,
+        options: &SubscriptionOptions,
+    ) -> Option<Delivery> {
+        loop {
+            self.pass_ends_of_versions(slots);
+            let Item::Delivery(next) = self.0.pop_front()? else { continue };
+            match next {
+                Delivery::Messages(messages) => {
+                    let count =
+                        messages.slice(0..max.min(messages.len())).within_bytes(options.max_read_bytes);
+                    let (some, rest) = messages.split_at(count);
+                    self.put_back(rest);
+                    if slots.mark_sent(&some) {
+                        return Some(Delivery::Messages(some));
+                    }
+                    if !some.is_run() {
+                        some.runs().rev().for_each(|run| self.put_back(run));
+                    }
+                }
+                Delivery::Lost(file) => {
+                    let slot = options.subscription_type.slot_of_file(file.position);
+                    if slots.lost(slot, &file.position.rest_of_file()) {
+                        // With `key_shared`, it isn't known how many of its messages were for this consumer.
+                        let rows = file.rows.filter(|_| slot.is_some());
+                        return Some(Delivery::Lost(LostFile { rows, ..file }));
+                    }
+                }
+                Delivery::Removed(versions) => {
+                    let [first, end] = [*versions.start(), versions.end() + 1].map(Position::of_version);
+                    if slots.lost(None, &(first.offset()..end.offset())) {
+                        return Some(Delivery::Removed(versions));
+                    }
+                }
+                Delivery::End(end) => {
+                    // An end is alone in its version.
+                    slots.sent_until(Position::of_version(end.version + 1));
+                    if end.version > ended.version {
+                        *ended =
+                            Ended { version: end.version, streams: ended.streams + 1, is_counted: false };
+                        return Some(Delivery::End(end));
+                    }
+                }
+            }
+        }
+    }
+
+    /// Moves the cursors beyond the versions whose messages were all dispatched.
+    pub(super) fn pass_ends_of_versions(&mut self, slots: &mut Slots) {
+        while let Some(Item::EndOfVersion(version)) = self.0.front() {
+            slots.sent_until(Position::of_version(version + 1));
+            self.0.pop_front();
+        }
+    }
+
+    fn put_back(&mut self, messages: Messages) {
+        if !messages.is_empty() {
+            self.0.push_front(Item::Delivery(Delivery::Messages(messages)));
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! A subscription is divided into slots, as a topic into partitions. Each message is in one slot: by its data file (`shared`),
+//! by its key (`key_shared`), or all in a single one.
+
+use twox_hash::XxHash64;
+
+use super::SubscriptionType;
+use crate::consume::position::Position;
+use crate::consume::received::BatchPart;
+
+/// A part of a subscription that one consumer owns at a time.
+pub(super) type Slot = u8;
+
+/// How many slots a `shared` or `key_shared` subscription has.
+pub(super) const SLOTS: Slot = 64;
+
+impl SubscriptionType {
+    /// How many slots it has.
+    pub(super) fn slots(self) -> Slot {
+        if self.has_members() { SLOTS } else { 1 }
+    }
+
+    /// The slot of a data file; `None` where each message has its own. Successive files get slots that are far apart
+    /// (Knuth, The Art of Computer Programming, volume 3, section 6.4, multiplicative hashing), so that consumers with
+    /// neighbouring slots get equal shares of any few files, also where every second file is large.
+    pub(super) fn slot_of_file(self, position: Position) -> Option<Slot> {
+        let number = position.version.wrapping_add(position.file.into());
+        match self {
+            Self::Exclusive | Self::Failover => Some(0),
+            Self::Shared => Some((number.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 58) as Slot),
+            Self::KeyShared => None,
+        }
+    }
+}
+
+/// The hash of each message's key. No key counts as an empty one.
+fn hashes(part: BatchPart<'_>) -> impl Iterator<Item = u64> {
+    part.keys().map(|key| XxHash64::oneshot(0, key.unwrap_or_default().as_bytes()))
+}
+
+/// The slot of each message, by its key.
+pub(super) fn slots_by_key(part: BatchPart<'_>) -> Vec<Slot> {
+    hashes(part).map(|hash| (hash % u64::from(SLOTS)) as Slot).collect()
+}
+
+/// Which of a consumer's handlers gets a message, by its key. Independent of the slot: a consumer owns only some of those.
+pub(super) fn handler_by_key(message: BatchPart<'_>, handlers: usize) -> usize {
+    let hash = hashes(message).next().unwrap_or(0);
+    (hash / u64::from(SLOTS) % handlers as u64) as usize
+}
