@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use pyo3::exceptions::{PyKeyboardInterrupt, PyMemoryError};
 use pyo3::prelude::*;
 use pyo3::types::PyCapsule;
-use s3mq_queue::rows::write_json;
+use s3mq_queue::rows::{RowError, write_json};
 use s3mq_queue::{Confirmation, Error, MessageBatch, QueueProducer, Schema};
 
 use crate::errors::InvalidError;
@@ -29,7 +29,7 @@ const KEY: &str = "key";
 #[derive(Clone)]
 pub(crate) enum Content {
     Bytes(LargeBinaryArray),
-    /// In the form of their table's schema.
+    /// In the form of their table's schema, or, if they are to be sent, checked to fit it.
     Rows(RecordBatch),
 }
 
@@ -159,8 +159,26 @@ fn rows(frame: StructArray, before: usize, schema: &Schema) -> Result<Rows, Stri
     if let Some(row) = frame.nulls().and_then(|nulls| nulls.iter().position(|is_valid| !is_valid)) {
         return Err(format!("row {} is null; drop such rows", before + row));
     }
-    let rows = schema.conform_frame(&frame.into()).map_err(|error| error.after_rows(before).to_string())?;
+    let frame = RecordBatch::from(frame);
+    // A frame that is too large to keep in the table's form is converted again, part by part, as it is sent.
+    let rows = schema
+        .conform_frame_within(&frame, QueueProducer::MAX_SEND_BYTES)
+        .or_else(|_| check_in_parts(&frame, schema).map(|()| frame))
+        .map_err(|error| error.after_rows(before).to_string())?;
     Ok(Rows { keys: None, content: Content::Rows(rows) })
+}
+
+fn check_in_parts(frame: &RecordBatch, schema: &Schema) -> Result<(), RowError> {
+    const PART_BYTES: usize = 8 << 20;
+    let mut checked = 0;
+    loop {
+        let rest = frame.slice(checked, frame.num_rows() - checked);
+        let part = schema.conform_first_rows(&rest, PART_BYTES, QueueProducer::MAX_SEND_BYTES);
+        checked += part.map_err(|error| error.after_rows(checked))?.num_rows();
+        if checked == frame.num_rows() {
+            return Ok(());
+        }
+    }
 }
 
 /// An iterator over the record batches of an Arrow object. It yields at least one.

@@ -16,7 +16,7 @@ use crate::model::config::{CommitArgs, GroupCommitArgs, WriteArgs};
 use crate::model::units::grouped;
 use crate::model::workload::UNSTAMPED_PRODUCER;
 use crate::output::metrics::MetricsArgs;
-use s3mq_queue::rows::RowBuilder;
+use s3mq_queue::rows::{RowBuilder, RowError};
 use s3mq_queue::{
     Batch, CheckpointBy, DataCompression, Error, ErrorKind, Lake, ProducerBuilder, Queue, QueueProducer,
     Schema,
@@ -209,7 +209,7 @@ impl Sender<'_> {
         }
         // An existing table may have more columns, and decides.
         if let Some(schema) = self.schema.take()
-            && let Err(problem) = RowBuilder::new(&schema).push_json(messages.message(0))
+            && let Err(problem) = check_row(&schema, messages.message(0))
             && self.queue.schema().await?.is_none()
         {
             return Ok(Some((0, problem.to_string())));
@@ -250,6 +250,12 @@ impl Sender<'_> {
             Ok(())
         })
     }
+}
+
+fn check_row(schema: &Schema, json: &[u8]) -> Result<(), RowError> {
+    let mut rows = RowBuilder::new(schema);
+    rows.set_room(QueueProducer::MAX_SEND_BYTES);
+    rows.push_json(json)
 }
 
 fn split_key<'a>(record: &'a [u8], delimiter: &str) -> Result<(&'a str, &'a [u8]), String> {

@@ -7,10 +7,11 @@ use arrow_array::{Array, RecordBatch, StructArray};
 use arrow_buffer::ArrowNativeType;
 use arrow_schema::DataType;
 
-use crate::column::{Column, width};
+use crate::column::Column;
 use crate::error::RowError;
 use crate::json;
-use crate::schema::Schema;
+use crate::room::Room;
+use crate::schema::{Schema, width};
 use crate::value::Value;
 
 /// Collects rows into a batch. A row that is refused leaves no trace.
@@ -18,12 +19,24 @@ use crate::value::Value;
 pub struct RowBuilder {
     schema: Schema,
     rows: Column,
+    room: Room,
 }
 
 impl RowBuilder {
     /// An empty builder.
     pub fn new(schema: &Schema) -> Self {
-        Self { schema: schema.clone(), rows: Column::new(&schema.root) }
+        Self { schema: schema.clone(), rows: Column::new(&schema.root), room: Room::unlimited() }
+    }
+
+    /// Lets the rows that are added from now on take at most so many [bytes](Self::bytes) together. A row beyond that is
+    /// refused before it has taken the memory. A new builder has no limit.
+    pub fn set_room(&mut self, bytes: usize) {
+        self.room = Room::new(bytes);
+    }
+
+    /// How many of the bytes of [`set_room`](Self::set_room) are left.
+    pub fn room(&self) -> usize {
+        self.room.left_bytes()
     }
 
     /// The schema of its rows.
@@ -34,23 +47,41 @@ impl RowBuilder {
     /// Adds the row in a JSON object, spelled as by [`write_json`](crate::write_json). A byte order mark and white space may
     /// be around it, decimals may be in quotes, and `NaN` and the infinities without them.
     pub fn push_json(&mut self, line: &[u8]) -> Result<(), RowError> {
-        self.whole(|rows| json::read(line, rows))
+        self.one_row(|rows, room| json::read(line, rows, room))
     }
 
     /// Adds a row: a [`Value::Struct`], or a [`Value::Map`] with the names of columns as keys.
     pub fn push(&mut self, row: &Value<'_>) -> Result<(), RowError> {
-        self.whole(|rows| if *row == Value::Null { Err(rows.refuse("null")) } else { rows.push(row) })
+        self.one_row(
+            |rows, room| if *row == Value::Null { Err(rows.refuse("null")) } else { rows.push(row, room) },
+        )
     }
 
     /// Adds a copy of all rows of a batch, converted as by [`Schema::conform_frame`], or none of them.
     pub fn append(&mut self, batch: &RecordBatch) -> Result<(), RowError> {
-        let batch = StructArray::from(self.schema.conform_frame(batch)?);
-        self.whole(|rows| rows.append(&batch))
+        let schema = self.schema.clone();
+        self.whole(|rows, room| rows.append(&StructArray::from(schema.conform_in(batch, room)?)))
     }
 
-    fn whole(&mut self, push: impl FnOnce(&mut Column) -> Result<(), RowError>) -> Result<(), RowError> {
-        let len = self.len();
-        push(&mut self.rows).inspect_err(|_| self.rows.truncate(len))
+    fn one_row(
+        &mut self,
+        push: impl FnOnce(&mut Column, &mut Room) -> Result<(), RowError>,
+    ) -> Result<(), RowError> {
+        self.whole(|rows, room| room.take(rows.field.fixed_bytes).and_then(|()| push(rows, room)))
+    }
+
+    fn whole(
+        &mut self,
+        push: impl FnOnce(&mut Column, &mut Room) -> Result<(), RowError>,
+    ) -> Result<(), RowError> {
+        let (len, room) = (self.len(), self.room);
+        push(&mut self.rows, &mut self.room).inspect_err(|_| {
+            self.rows.truncate(len);
+            if self.room.taken_bytes - room.taken_bytes > self.rows.bytes() {
+                self.rows.shrink();
+            }
+            self.room = room;
+        })
     }
 
     /// The number of rows.
@@ -86,7 +117,7 @@ pub fn bytes(batch: &RecordBatch, rows: Range<usize>) -> usize {
     batch.columns().iter().map(|column| array_bytes(column, rows.clone())).sum()
 }
 
-fn array_bytes(array: &dyn Array, rows: Range<usize>) -> usize {
+pub(crate) fn array_bytes(array: &dyn Array, rows: Range<usize>) -> usize {
     let within = |offsets: &[i32]| offsets[rows.start].as_usize()..offsets[rows.end].as_usize();
     let content = match array.data_type() {
         DataType::Utf8 => within(array.as_string::<i32>().offsets()).len(),

@@ -17,7 +17,8 @@ use arrow_buffer::{ArrowNativeType, Buffer, MutableBuffer, NullBuffer, NullBuffe
 use arrow_schema::{ArrowError, DataType};
 
 use crate::error::{RowError, excerpt};
-use crate::schema::{Field, Kind};
+use crate::room::Room;
+use crate::schema::{Field, Kind, width};
 use crate::value::{Value, span};
 use crate::{number, time};
 
@@ -44,11 +45,6 @@ impl Clone for Column {
         let (field, offsets, children) = (self.field.clone(), self.offsets.clone(), self.children.clone());
         Self { field, nulls, values, width: self.width, offsets, children }
     }
-}
-
-/// The bytes of each value of a type; 0 unless all have the same size.
-pub(crate) fn width(data_type: &DataType) -> usize {
-    data_type.primitive_width().unwrap_or(usize::from(*data_type == DataType::Boolean))
 }
 
 impl Column {
@@ -83,18 +79,26 @@ impl Column {
         self.children.iter_mut().for_each(|child| child.truncate(end.unwrap_or(len)));
     }
 
-    pub(crate) fn push(&mut self, value: &Value<'_>) -> Result<(), RowError> {
+    /// Frees the memory of values that were truncated.
+    pub(crate) fn shrink(&mut self) {
+        self.values.shrink_to_fit();
+        self.offsets.shrink_to_fit();
+        self.children.iter_mut().for_each(Self::shrink);
+    }
+
+    /// The caller has taken the field's `fixed_bytes` from `room`.
+    pub(crate) fn push(&mut self, value: &Value<'_>, room: &mut Room) -> Result<(), RowError> {
         let fits = match (self.field.kind, value) {
             (_, Value::Null) if self.field.is_nullable() => {
                 self.push_null();
                 return Ok(());
             }
             (_, Value::Null) => return Err(not_nullable()),
-            (Kind::String, Value::Text(text)) => return self.push_bytes(text.as_bytes()),
+            (Kind::String, Value::Text(text)) => return self.push_bytes(text.as_bytes(), room),
             (Kind::String, Value::Bytes(bytes)) if str::from_utf8(bytes).is_ok() => {
-                return self.push_bytes(bytes);
+                return self.push_bytes(bytes, room);
             }
-            (Kind::Binary, Value::Bytes(bytes)) => return self.push_bytes(bytes),
+            (Kind::Binary, Value::Bytes(bytes)) => return self.push_bytes(bytes, room),
             (Kind::Boolean, Value::Boolean(boolean)) => self.push_fixed(Some(u8::from(*boolean))),
             (Kind::Byte, _) => self.push_integer::<i8>(value),
             (Kind::Short, _) => self.push_integer::<i16>(value),
@@ -112,7 +116,7 @@ impl Column {
             (Kind::Date, _) => self.push_fixed(time::days(value)),
             (Kind::Timestamp, _) => self.push_fixed(time::micros(value, true)),
             (Kind::TimestampNtz, _) => self.push_fixed(time::micros(value, false)),
-            (Kind::Struct | Kind::List | Kind::Map, _) => return self.push_nested(value),
+            (Kind::Struct | Kind::List | Kind::Map, _) => return self.push_nested(value, room),
             _ => false,
         };
         if fits { Ok(()) } else { Err(self.misfit(value)) }
@@ -143,18 +147,19 @@ impl Column {
     }
 
     #[inline]
-    fn push_bytes(&mut self, bytes: &[u8]) -> Result<(), RowError> {
+    fn push_bytes(&mut self, bytes: &[u8], room: &mut Room) -> Result<(), RowError> {
+        room.take(bytes.len())?;
         self.offsets.push(offset(self.values.len() + bytes.len())?);
         self.values.extend_from_slice(bytes);
         self.nulls.append_non_null();
         Ok(())
     }
 
-    fn push_nested(&mut self, value: &Value<'_>) -> Result<(), RowError> {
+    fn push_nested(&mut self, value: &Value<'_>, room: &mut Room) -> Result<(), RowError> {
         match (self.field.kind, value) {
             (Kind::Struct, Value::Struct(fields)) => {
                 for (index, (name, value)) in fields.iter().enumerate() {
-                    self.push_field(self.find_field(name, index)?, |column| column.push(value))?;
+                    self.push_field(self.find_field(name, index)?, |column| column.push(value, room))?;
                 }
             }
             (Kind::Struct, Value::Map(fields)) => {
@@ -162,23 +167,22 @@ impl Column {
                     let Value::Text(name) = name else {
                         return Err(RowError::new(format!("{} is not the name of a field", describe(name))));
                     };
-                    self.push_field(self.find_field(name, index)?, |column| column.push(value))?;
+                    self.push_field(self.find_field(name, index)?, |column| column.push(value, room))?;
                 }
             }
             (Kind::List, Value::List(items)) => {
+                room.take(items.len().saturating_mul(self.field.item_bytes()))?;
                 for (index, item) in items.iter().enumerate() {
-                    self.children[0].push(item).map_err(|error| error.in_item(index))?;
+                    self.children[0].push(item, room).map_err(|error| error.in_item(index))?;
                 }
             }
             (Kind::Map, Value::Map(entries)) => {
-                entries
-                    .iter()
-                    .try_for_each(|(key, value)| self.push_entry(key, |column| column.push(value)))?;
+                entries.iter().try_for_each(|(key, value)| self.push_entry(key, value, room))?;
             }
             (Kind::Map, Value::List(pairs)) => {
                 for (index, pair) in pairs.iter().enumerate() {
                     let (key, value) = as_pair(pair).ok_or_else(|| not_a_pair().in_item(index))?;
-                    self.push_entry(key, |column| column.push(value))?;
+                    self.push_entry(key, value, room)?;
                 }
             }
             // pandas and polars turn dicts into structs, in which a key that other rows have becomes null.
@@ -188,7 +192,7 @@ impl Column {
                         let problem = "the frame has a struct here, whose null may be a missing key or a null value; give the frame's column Arrow's map type, or send the rows singly";
                         return Err(RowError::new(problem).in_field(name));
                     }
-                    self.push_entry(&Value::Text(name.as_ref().into()), |column| column.push(value))?;
+                    self.push_entry(&Value::Text(name.as_ref().into()), value, room)?;
                 }
             }
             _ => return Err(self.misfit(value)),
@@ -217,16 +221,27 @@ impl Column {
     }
 
     /// Adds an entry to the open map.
-    pub(crate) fn push_entry(
+    fn push_entry(&mut self, key: &Value<'_>, value: &Value<'_>, room: &mut Room) -> Result<(), RowError> {
+        self.push_key(key, room)?;
+        self.push_value_of(key, |column| column.push(value, room))
+    }
+
+    /// Begins an entry of the open map.
+    pub(crate) fn push_key(&mut self, key: &Value<'_>, room: &mut Room) -> Result<(), RowError> {
+        room.take(self.field.item_bytes())?;
+        let index = self.open_items().len();
+        self.children[0].push(key, room).map_err(|error| error.in_field("key").in_item(index))
+    }
+
+    /// Ends the entry that [`Self::push_key`] has begun.
+    pub(crate) fn push_value_of(
         &mut self,
         key: &Value<'_>,
-        push_value: impl FnOnce(&mut Self) -> Result<(), RowError>,
+        push: impl FnOnce(&mut Self) -> Result<(), RowError>,
     ) -> Result<(), RowError> {
-        let index = self.open_items().len();
-        self.children[0].push(key).map_err(|error| error.in_field("key").in_item(index))?;
-        push_value(&mut self.children[1]).map_err(|error| match key {
+        push(&mut self.children[1]).map_err(|error| match key {
             Value::Text(key) => error.in_field(key),
-            _ => error.in_field("value").in_item(index),
+            _ => error.in_field("value").in_item(self.open_items().len() - 1),
         })
     }
 

@@ -13,9 +13,11 @@ use arrow_buffer::{ArrowNativeType, NullBuffer, OffsetBuffer};
 use arrow_schema::{DataType, Fields};
 use arrow_select::take::take;
 
+use crate::builder::array_bytes;
 use crate::column::{Column, missing_field, nested, not_nullable, offset, repeated_field, unknown_field};
 use crate::error::RowError;
 use crate::partition;
+use crate::room::Room;
 use crate::schema::{Field, Kind, Schema, is_pandas_index, position};
 use crate::value::{Lists, Value, span};
 
@@ -29,13 +31,53 @@ impl Schema {
     /// A user's batch with the columns and types of the schema. Fields are matched by name and converted by value; a missing
     /// one is null, and an unknown one refused, apart from the row numbers of pandas. The result may share its buffers.
     pub fn conform_frame(&self, frame: &RecordBatch) -> Result<RecordBatch, RowError> {
+        self.conform_in(frame, &mut Room::unlimited())
+    }
+
+    /// Like [`Schema::conform_frame`], but fails before the result takes more than `max_bytes`, as [`bytes`](crate::bytes)
+    /// counts them. Missing fields and dictionaries can make the result far larger than the frame.
+    pub fn conform_frame_within(
+        &self,
+        frame: &RecordBatch,
+        max_bytes: usize,
+    ) -> Result<RecordBatch, RowError> {
+        self.conform_in(frame, &mut Room::new(max_bytes))
+    }
+
+    /// Like [`Schema::conform_frame_within`] for some first rows, which aim at `part_bytes` and have at most twice as many.
+    /// The very first row is always among them, and alone may have `max_bytes`.
+    pub fn conform_first_rows(
+        &self,
+        frame: &RecordBatch,
+        part_bytes: usize,
+        max_bytes: usize,
+    ) -> Result<RecordBatch, RowError> {
+        // Their size is known only once they are converted, so a few are tried first.
+        let mut first = self.conform_frame_within(&frame.slice(0, frame.num_rows().min(1)), max_bytes)?;
+        let mut most = frame.num_rows();
+        loop {
+            let count = first.num_rows();
+            let more = most.min(count * (part_bytes / crate::bytes(&first, 0..count).max(1)).min(64));
+            if more <= count {
+                return Ok(first);
+            }
+            let mut room = Room::new(part_bytes.saturating_mul(2));
+            match self.conform_in(&frame.slice(0, more), &mut room) {
+                Err(_) if room.is_exceeded() => most = more / 2,
+                conformed => first = conformed?,
+            }
+        }
+    }
+
+    pub(crate) fn conform_in(&self, frame: &RecordBatch, room: &mut Room) -> Result<RecordBatch, RowError> {
+        room.take(frame.num_rows().saturating_mul(self.root.fixed_bytes))?;
         let is_data = |field: &arrow_schema::Field| {
             !is_pandas_index(field) || self.arrow().column_with_name(field.name()).is_some()
         };
         let fields = frame.schema_ref().fields().iter().enumerate();
         let columns: Vec<_> = fields.filter(|(_, field)| is_data(field)).map(|(index, _)| index).collect();
         let frame = StructArray::from(frame.project(&columns).map_err(RowError::new)?);
-        self.batch(Source::Frame.children(&self.root, &frame, None)?)
+        self.batch(Source::Frame.children(&self.root, &frame, None, room)?)
     }
 
     /// The indexes of the top-level columns of a data file that [`Schema::conform_file`] needs, in ascending order.
@@ -60,7 +102,7 @@ impl Schema {
         let file = StructArray::from(batch.clone());
         let column = |(index, field): (usize, &Arc<Field>)| {
             if !self.partition_columns.contains(&index) {
-                return Source::File.child(field, &file, None);
+                return Source::File.child(field, &file, None, &mut Room::unlimited());
             }
             let found =
                 position(&field.physical_name, partition_values.iter().map(|(name, _)| name.as_str()));
@@ -94,6 +136,7 @@ impl Source {
         field: &Field,
         array: &StructArray,
         present: Option<&NullBuffer>,
+        room: &mut Room,
     ) -> Result<Vec<ArrayRef>, RowError> {
         if self == Self::Frame {
             let mut unused: Vec<_> = field.children.iter().map(|child| child.name()).collect();
@@ -105,7 +148,7 @@ impl Source {
                 unused.remove(index);
             }
         }
-        field.children.iter().map(|child| self.child(child, array, present)).collect()
+        field.children.iter().map(|child| self.child(child, array, present, room)).collect()
     }
 
     fn child(
@@ -113,22 +156,24 @@ impl Source {
         field: &Arc<Field>,
         parent: &StructArray,
         present: Option<&NullBuffer>,
+        room: &mut Room,
     ) -> Result<ArrayRef, RowError> {
         let is_needed = !field.is_nullable() && present.map_or(0, NullBuffer::null_count) < parent.len();
         let child = match self.find(field, parent.fields()) {
-            Some(index) => self.conform(field, parent.column(index), present),
+            Some(index) => self.conform(field, parent.column(index), present, room),
             None if is_needed => Err(missing_field()),
             None => Ok(new_null_array(field.arrow.data_type(), parent.len())),
         };
         child.map_err(|error| error.in_field(field.name()))
     }
 
-    /// An error's row is an index of `array`.
+    /// An error's row is an index of `array`. The caller has taken the `fixed_bytes` of each value from `room`.
     fn conform(
         self,
         field: &Arc<Field>,
         array: &ArrayRef,
         parent: Option<&NullBuffer>,
+        room: &mut Room,
     ) -> Result<ArrayRef, RowError> {
         let nulls = array.logical_nulls();
         let present = NullBuffer::union(parent, nulls.as_ref());
@@ -141,14 +186,18 @@ impl Source {
         }
         match (field.kind, array.data_type(), Lists::new(array)) {
             (Kind::Struct, DataType::Struct(_), _) => {
-                let children = self.children(field, array.as_struct(), present.as_ref())?;
+                let children = self.children(field, array.as_struct(), present.as_ref(), room)?;
                 nested(field.arrow.data_type(), None, children, present, array.len()).map_err(RowError::new)
             }
             (Kind::List, _, Some(lists)) | (Kind::Map, DataType::Map(..), Some(lists)) => {
-                self.lists(field, &lists, present, array.len())
+                self.lists(field, &lists, present, array.len(), room)
             }
-            _ => at_once::convert(self, field, array)
-                .map_or_else(|| self.by_value(field, array, present.as_ref()), Ok),
+            _ => match at_once::convert(self, field, array, room.left_bytes()) {
+                Some(array) => room
+                    .take(array_bytes(&array, 0..array.len()) - array.len() * field.fixed_bytes)
+                    .map(|()| array),
+                None => self.by_value(field, array, present.as_ref(), room),
+            },
         }
     }
 
@@ -159,8 +208,9 @@ impl Source {
         lists: &Lists<'_>,
         present: Option<NullBuffer>,
         len: usize,
+        room: &mut Room,
     ) -> Result<ArrayRef, RowError> {
-        let (offsets, items) = items(lists, present.as_ref(), len)?;
+        let (offsets, items) = items(field, lists, present.as_ref(), len, room)?;
         let columns = match field.kind {
             Kind::Map => items.as_struct().columns(),
             _ => std::slice::from_ref(&items),
@@ -173,7 +223,7 @@ impl Source {
         let child = |(child, column): (&Arc<Field>, _)| {
             let named =
                 |error: RowError| if field.kind == Kind::Map { error.in_field(child.name()) } else { error };
-            self.conform(child, column, None).map_err(named).map_err(locate)
+            self.conform(child, column, None, room).map_err(named).map_err(locate)
         };
         let children = field.children.iter().zip(columns).map(child).collect::<Result<Vec<_>, _>>()?;
         if field.kind == Kind::Map && self == Self::Frame {
@@ -191,6 +241,7 @@ impl Source {
         field: &Arc<Field>,
         array: &dyn Array,
         present: Option<&NullBuffer>,
+        room: &mut Room,
     ) -> Result<ArrayRef, RowError> {
         let mut column = Column::new(field);
         for row in 0..array.len() {
@@ -206,7 +257,7 @@ impl Source {
                 value if self == Self::File => as_stored(field.kind, value),
                 value => value,
             };
-            column.push(&value).map_err(|error| error.in_row(row))?;
+            column.push(&value, room).map_err(|error| error.in_row(row))?;
         }
         column.finish().map_err(RowError::new)
     }
@@ -214,9 +265,11 @@ impl Source {
 
 /// The items of the lists that are present, one list after the other, and where each starts.
 fn items(
+    field: &Field,
     lists: &Lists<'_>,
     present: Option<&NullBuffer>,
     len: usize,
+    room: &mut Room,
 ) -> Result<(OffsetBuffer<i32>, ArrayRef), RowError> {
     let range =
         |row| if present.is_none_or(|present| present.is_valid(row)) { (lists.range)(row) } else { 0..0 };
@@ -226,6 +279,7 @@ fn items(
         count += range.len();
         offsets.push(offset(count)?);
     }
+    room.take(count.saturating_mul(field.item_bytes()))?;
     let items = if has_gaps {
         let indexes = UInt64Array::from_iter_values((0..len).flat_map(range).map(|index| index as u64));
         take(lists.items, &indexes, None).map_err(RowError::new)?

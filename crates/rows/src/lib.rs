@@ -26,6 +26,7 @@ mod error;
 mod json;
 mod number;
 mod partition;
+mod room;
 mod schema;
 mod stats;
 mod time;

@@ -8,6 +8,7 @@ use arrow_select::take::take;
 use crate::column::Column;
 use crate::conform::as_stored;
 use crate::error::RowError;
+use crate::room::Room;
 use crate::schema::{Field, Kind};
 use crate::time;
 use crate::value::Value;
@@ -19,7 +20,7 @@ pub(crate) fn column(field: &Arc<Field>, text: Option<&str>, rows: usize) -> Res
         return Ok(new_null_array(field.arrow.data_type(), rows));
     };
     let mut column = Column::new(field);
-    column.push(&as_stored(field.kind, parse(field.kind, text)))?;
+    column.push(&as_stored(field.kind, parse(field.kind, text)), &mut Room::unlimited())?;
     let value = column.finish().map_err(RowError::new)?;
     take(&value, &UInt32Array::from(vec![0; rows]), None).map_err(RowError::new)
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use arrow_schema::{FieldRef, SchemaRef};
 use serde_json::{Map, Value as Json};
 
-pub(crate) use self::arrow::is_pandas_index;
+pub(crate) use self::arrow::{is_pandas_index, width};
 use self::delta::Purpose;
 use crate::error::SchemaError;
 
@@ -101,6 +101,8 @@ pub(crate) struct Field {
     pub kind: Kind,
     /// The fields of a struct, the element of a list, or the key and the value of a map.
     pub children: Vec<Arc<Field>>,
+    /// What each value takes in memory, also a null. The bytes of a string and the items of a list or map come on top.
+    pub fixed_bytes: usize,
     /// Its name as JSON mostly has it, in quotes and with the colon, so that the parser need only compare.
     pub json_name: String,
     /// Its name in data files and partition values.
@@ -115,7 +117,18 @@ impl Field {
     fn new(name: &str, kind: Kind, is_nullable: bool, children: Vec<Arc<Field>>) -> Self {
         let arrow = Arc::new(arrow_schema::Field::new(name, arrow::data_type(kind, &children), is_nullable));
         let (json_name, physical_name) = (format!("{}:", Json::from(name)), name.to_owned());
-        Self { arrow, kind, children, json_name, physical_name, id: None, metadata: Map::new() }
+        let fixed_bytes = match kind {
+            Kind::Struct => children.iter().map(|child| child.fixed_bytes).sum(),
+            Kind::String | Kind::Binary | Kind::List | Kind::Map => size_of::<i32>(),
+            _ => width(arrow.data_type()),
+        };
+        Self { arrow, kind, children, fixed_bytes, json_name, physical_name, id: None, metadata: Map::new() }
+    }
+
+    /// The `fixed_bytes` of an item of this list, or of an entry of this map.
+    #[inline]
+    pub(crate) fn item_bytes(&self) -> usize {
+        self.children.iter().map(|child| child.fixed_bytes).sum()
     }
 
     pub(crate) fn name(&self) -> &str {

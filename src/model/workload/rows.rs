@@ -86,6 +86,7 @@ impl RowTable {
         let (mut rows, mut statistics, mut bytes) =
             (RowBuilder::new(&self.schema), Stats::new(&self.schema), 0);
         for number in 1..=records.count() {
+            rows.set_room(Batch::MAX_BYTES);
             rows.push_json(&self.sample(records, number as u64 - 1))
                 .map_err(|error| format!("record {number} doesn't fit --schema: {error}"))?;
             if rows.bytes() > BATCH_BYTES || number == records.count() {

@@ -304,7 +304,11 @@ impl QueueProducer {
             bytes <= self.0.rules.max_batch_bytes / PARTS
         });
         let count = fit.count().max(messages.clone().take(1).count());
-        Ok((count, self.send_all(messages.take(count)).await?))
+        let first = messages.take(count);
+        if self.schema().is_some() && first.clone().all(|(key, _)| key.is_none()) {
+            return self.send_some_json(first).await;
+        }
+        Ok((count, self.send_all(first).await?))
     }
 
     /// Commits what was sent without waiting for the end of the interval, and returns once it is committed.

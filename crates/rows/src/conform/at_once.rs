@@ -12,9 +12,11 @@ use arrow_schema::{DataType, TimeUnit};
 use arrow_select::take::take;
 
 use super::Source;
+use crate::builder::array_bytes;
 use crate::schema::{Field, Kind};
 
-pub(super) fn convert(source: Source, field: &Field, array: &ArrayRef) -> Option<ArrayRef> {
+/// Views and dictionaries may repeat a long value any number of times. At most `max_bytes` of them are copied.
+pub(super) fn convert(source: Source, field: &Field, array: &ArrayRef, max_bytes: usize) -> Option<ArrayRef> {
     // An empty slice that came by Arrow's C interface has an offset beyond its bytes.
     if array.is_empty() || field.kind.is_nested() {
         return None;
@@ -25,9 +27,9 @@ pub(super) fn convert(source: Source, field: &Field, array: &ArrayRef) -> Option
         (Kind::String, DataType::Utf8) if spanned(array.as_string::<i32>()).is_ascii() => Some(array.clone()),
         (Kind::String, DataType::Utf8) => with_new_offsets::<Utf8Type>(array.as_string::<i32>()),
         (Kind::String, DataType::LargeUtf8) => with_new_offsets::<Utf8Type>(array.as_string::<i64>()),
-        (Kind::String, DataType::Utf8View) => from_views::<Utf8Type>(array.as_string_view()),
+        (Kind::String, DataType::Utf8View) => from_views::<Utf8Type>(array.as_string_view(), max_bytes),
         (Kind::Binary, DataType::LargeBinary) => with_new_offsets::<BinaryType>(array.as_binary::<i64>()),
-        (Kind::Binary, DataType::BinaryView) => from_views::<BinaryType>(array.as_binary_view()),
+        (Kind::Binary, DataType::BinaryView) => from_views::<BinaryType>(array.as_binary_view(), max_bytes),
         (Kind::Timestamp | Kind::TimestampNtz, DataType::Timestamp(unit, zone))
             if source == Source::File || zone.is_some() == (field.kind == Kind::Timestamp) =>
         {
@@ -36,7 +38,10 @@ pub(super) fn convert(source: Source, field: &Field, array: &ArrayRef) -> Option
         (_, DataType::Dictionary(..)) => {
             // A short slice keeps the whole dictionary.
             let dictionary = Some(array.as_any_dictionary()).filter(|it| it.values().len() <= array.len())?;
-            take(&convert(source, field, dictionary.values())?, dictionary.keys(), None).ok()
+            let values = convert(source, field, dictionary.values(), max_bytes)?;
+            let longest = (0..values.len()).map(|index| array_bytes(&values, index..index + 1)).max()?;
+            let fits = (longest - field.fixed_bytes).saturating_mul(array.len()) <= max_bytes;
+            fits.then(|| take(&values, dictionary.keys(), None).ok())?
         }
         (_, found) if found != data_type => None,
         // Arrow doesn't enforce the precision.
@@ -66,10 +71,15 @@ fn with_new_offsets<T: ByteArrayType<Offset = i32>>(
 
 fn from_views<T: ByteArrayType<Offset = i32>>(
     array: &GenericByteViewArray<impl ByteViewType>,
+    max_bytes: usize,
 ) -> Option<ArrayRef> {
     let (mut bytes, mut offsets) = (Vec::<u8>::new(), vec![0]);
     for value in array {
-        bytes.extend_from_slice(value.map_or(&[], AsRef::as_ref));
+        let value: &[u8] = value.map_or(&[], AsRef::as_ref);
+        if bytes.len() + value.len() > max_bytes {
+            return None;
+        }
+        bytes.extend_from_slice(value);
         offsets.push(i32::try_from(bytes.len()).ok()?);
     }
     let offsets = OffsetBuffer::new(offsets.into());

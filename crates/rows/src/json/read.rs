@@ -11,6 +11,7 @@ use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 
 use crate::column::{Column, not_a_pair};
 use crate::error::RowError;
+use crate::room::Room;
 use crate::schema::Kind;
 use crate::value::Value;
 
@@ -24,10 +25,10 @@ pub(crate) fn without_bom(text: &[u8]) -> &[u8] {
 }
 
 /// Pushes the row in a line.
-pub(crate) fn read(line: &[u8], rows: &mut Column) -> Result<(), RowError> {
+pub(crate) fn read(line: &[u8], rows: &mut Column, room: &mut Room) -> Result<(), RowError> {
     let text = str::from_utf8(without_bom(line))
         .map_err(|error| RowError::new(format!("invalid UTF-8 at byte {}", error.valid_up_to() + 1)))?;
-    let mut parser = Parser { text, at: 0 };
+    let mut parser = Parser { text, at: 0, room };
     if parser.peek() != Some(b'{') {
         return Err(parser.expected("an object"));
     }
@@ -59,6 +60,7 @@ struct Parser<'a> {
     text: &'a str,
     /// The index of the next byte.
     at: usize,
+    room: &'a mut Room,
 }
 
 impl<'a> Parser<'a> {
@@ -115,7 +117,7 @@ impl<'a> Parser<'a> {
             Some(b'-') => self.number()?,
             _ => return Err(self.expected("a value")),
         };
-        column.push(&value)
+        column.push(&value, self.room)
     }
 
     /// Reads from an opening bracket to `end`, with `item` for each of the items in between.
@@ -150,7 +152,8 @@ impl<'a> Parser<'a> {
             })?,
             Kind::Map => self.items(b'}', |parser| {
                 let key = from_key(column.children[0].field.kind, parser.name()?);
-                column.push_entry(&key, |value| parser.value(value))
+                column.push_key(&key, parser.room)?;
+                column.push_value_of(&key, |value| parser.value(value))
             })?,
             _ => return Err(column.refuse("an object")),
         }
@@ -161,8 +164,9 @@ impl<'a> Parser<'a> {
         if !matches!(column.field.kind, Kind::List | Kind::Map) {
             return Err(column.refuse("a list"));
         }
-        let mut index = 0;
+        let (mut index, item_bytes) = (0, column.field.item_bytes());
         self.items(b']', |parser| {
+            parser.room.take(item_bytes)?;
             let item = match &mut column.children[..] {
                 [key, value] => parser.pair(key, value),
                 element => parser.value(&mut element[0]),

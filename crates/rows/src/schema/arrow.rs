@@ -37,6 +37,11 @@ pub(super) fn data_type(kind: Kind, children: &[Arc<Field>]) -> DataType {
     }
 }
 
+/// The bytes of each value of a type; 0 unless all have the same size.
+pub(crate) fn width(data_type: &DataType) -> usize {
+    data_type.primitive_width().unwrap_or(usize::from(*data_type == DataType::Boolean))
+}
+
 /// Whether a column has the row numbers that pandas exports with a frame that was filtered or sorted. An unnamed index of
 /// another type is data.
 pub(crate) fn is_pandas_index(field: &arrow_schema::Field) -> bool {

@@ -6,6 +6,7 @@ mod files;
 mod frames;
 mod json;
 mod properties;
+mod room;
 mod schemas;
 mod stats;
 

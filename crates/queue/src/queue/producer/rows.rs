@@ -3,7 +3,7 @@
 use arrow_array::RecordBatch;
 use s3mq_rows::{RowBuilder, Schema, Value};
 
-use super::{Confirmation, Error, PARTS, QueueProducer, Size, check_size};
+use super::{Confirmation, Error, PARTS, QueueProducer, Size};
 use crate::data::batch::Batch;
 use crate::data::rows::count_within;
 use crate::produce::cadence::Cadence;
@@ -26,25 +26,40 @@ impl QueueProducer {
     /// Like [`send_row`](Self::send_row) for a copy of these rows, which are committed together or not at all. Columns are
     /// matched by name, and converted if every value fits.
     pub async fn send_rows(&self, rows: &RecordBatch) -> Result<Confirmation, Error> {
-        self.send_conformed(&self.row_schema()?.conform_frame(rows)?).await
+        self.send_conformed(&self.row_schema()?.conform_frame_within(rows, Self::MAX_SEND_BYTES)?).await
     }
 
     /// Like [`send_some`](Self::send_some) for rows: sends the first of them, and returns how many.
     pub async fn send_some_rows(&self, rows: &RecordBatch) -> Result<(usize, Confirmation), Error> {
         let (schema, max_bytes) = (self.row_schema()?, self.0.rules.max_batch_bytes / PARTS);
         let most = rows.num_rows().min(Cadence::MAX_BATCH_MESSAGES / PARTS);
-        // Their size is known only once they are converted, so a few are tried first.
-        let mut count = most.min(1);
-        let first = loop {
-            let first = schema.conform_frame(&rows.slice(0, count))?;
-            let bytes = s3mq_rows::bytes(&first, 0..count);
-            if count == most || 2 * bytes >= max_bytes {
-                break first;
-            }
-            count = most.min(count * (max_bytes / bytes.max(1)).min(64));
-        };
-        let count = count_within(count, max_bytes, |count| s3mq_rows::bytes(&first, 0..count));
+        let first = schema.conform_first_rows(&rows.slice(0, most), max_bytes, Self::MAX_SEND_BYTES)?;
+        let count = count_within(first.num_rows(), max_bytes, |count| s3mq_rows::bytes(&first, 0..count));
         Ok((count, self.send_conformed(&first.slice(0, count)).await?))
+    }
+
+    /// Sends the first of these rows until they fill a part of a batch, and returns how many. With their nulls, they may be
+    /// far larger than their JSON.
+    pub(super) async fn send_some_json<'a>(
+        &self,
+        messages: impl Iterator<Item = (Option<&'a str>, &'a [u8])> + Clone,
+    ) -> Result<(usize, Confirmation), Error> {
+        let (count, mut sent) = (messages.clone().count(), 0);
+        let bytes = messages.clone().map(|(_, json)| json.len() + self.0.row_bytes).sum();
+        let part_bytes = self.0.rules.max_batch_bytes / PARTS;
+        let push = |rows: &mut RowBuilder| {
+            for (_, json) in messages {
+                rows.push_json(json).map_err(|error| Error::from(error).at_row(sent, count))?;
+                sent += 1;
+                if Self::MAX_SEND_BYTES - rows.room() > part_bytes {
+                    break;
+                }
+            }
+            Ok(())
+        };
+        let confirmation =
+            self.admit(Size { count, bytes, key_bytes: 0 }, |batch| push_rows(batch, push)).await?;
+        Ok((sent, confirmation))
     }
 
     async fn send_conformed(&self, conformed: &RecordBatch) -> Result<Confirmation, Error> {
@@ -77,13 +92,14 @@ pub(super) fn push_json<'a>(
     })
 }
 
-/// Takes back what `push` has added if it fails, or if that turns out too large.
+/// Takes back what `push` has added if it fails. It may add as much as can be sent at once.
 fn push_rows(
     batch: &mut Batch,
     push: impl FnOnce(&mut RowBuilder) -> Result<(), Error>,
 ) -> Result<(), Error> {
     let rows =
         batch.rows.as_deref_mut().ok_or_else(|| Error::invalid("the messages are bytes".to_owned()))?;
-    let (count, bytes) = (rows.len(), rows.bytes());
-    push(rows).and_then(|()| check_size(rows.bytes() - bytes)).inspect_err(|_| rows.truncate(count))
+    let count = rows.len();
+    rows.set_room(QueueProducer::MAX_SEND_BYTES);
+    push(rows).inspect_err(|_| rows.truncate(count))
 }
