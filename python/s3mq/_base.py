@@ -16,11 +16,11 @@ from functools import partial
 from time import monotonic
 from typing import TYPE_CHECKING, Any, Literal
 
-from . import _native
+from . import _native, _pandas
 from ._callbacks import Callbacks, all_callbacks
 from ._errors import Error, UnavailableError, UnclosedWarning
 from ._metrics import ConsumerMetrics, ProducerMetrics
-from ._types import QueueOptions, Seconds
+from ._types import ArrowArray, ArrowStream, QueueOptions, Seconds
 from ._waiting import end_logging, finish, refuse_eventlet, start_logging, wait
 
 if TYPE_CHECKING:
@@ -207,6 +207,10 @@ class BaseProducer(Closable):
     def metrics(self) -> ProducerMetrics:
         """Its figures. It sends no request and doesn't wait."""
         return self._inner.metrics()
+
+    def _split(self, batch: ArrowArray | ArrowStream) -> _native.RecordBatches:
+        _pandas.check(batch)
+        return self._inner.split(batch)
 
     def _abandon(self) -> None:
         pending = self.pending

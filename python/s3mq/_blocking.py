@@ -137,7 +137,7 @@ class Producer(BaseProducer, _Block):
         every value fits. A null in `data`, or a row that doesn't fit, raises InvalidError, which says how many were sent.
         """
         commit = None
-        for rows in self._inner.split(batch):
+        for rows in self._split(batch):
             commit = wait(self._inner.send_rows(rows, commit))
         assert commit  # Even an empty table gives one record batch.
         return Confirmation(commit, self._callbacks)

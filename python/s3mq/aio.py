@@ -161,7 +161,7 @@ class Producer(BaseProducer, _Block):
 
     async def send_batch(self, batch: ArrowArray | ArrowStream) -> Confirmation:
         """See `s3mq.Producer.send_batch`. If it is cancelled, the first rows may have been sent."""
-        batches, commit = self._inner.split(batch), None
+        batches, commit = self._split(batch), None
         # A stream may take any time for its next batch.
         while rows := await asyncio.to_thread(next, batches, None):
             commit = await finish(self._inner.send_rows(rows, commit))

@@ -20,10 +20,7 @@ use s3mq_queue::rows::{RowError, write_json};
 use s3mq_queue::{Confirmation, Error, MessageBatch, QueueProducer, Schema};
 
 use crate::errors::InvalidError;
-use crate::frames::{ARRAY, Frames, SCHEMA, STREAM, invalid};
-
-const DATA: &str = "data";
-const KEY: &str = "key";
+use crate::frames::{ARRAY, DATA, Frames, KEY, SCHEMA, STREAM, invalid};
 
 /// Messages that were received or are to be sent. The types are the large ones, which no batch can overflow.
 #[derive(Clone)]
@@ -209,7 +206,7 @@ impl Reading {
     }
 }
 
-/// pandas has pyarrow convert a frame, which refuses a column of mixed types with errors of its own.
+/// pandas has pyarrow convert a frame, which refuses a column of complex numbers with errors of its own.
 fn as_refusal(py: Python<'_>, error: PyErr) -> PyErr {
     let is_of_pyarrow = error.get_type(py).module().is_ok_and(|module| module == "pyarrow.lib");
     if !is_of_pyarrow || error.is_instance_of::<PyMemoryError>(py) {
@@ -223,12 +220,10 @@ fn as_refusal(py: Python<'_>, error: PyErr) -> PyErr {
 
 impl RecordBatches {
     pub(crate) fn new(batch: &Bound<'_, PyAny>, schema: Option<Schema>) -> PyResult<Self> {
-        let frames = match Frames::import(batch, DATA) {
-            Err(error) if schema.is_some() => return Err(as_refusal(batch.py(), error)),
-            frames => frames?,
-        };
-        let checked = if schema.is_some() { frames.check_rows() } else { check_names(frames.fields()) };
-        checked.map_err(InvalidError::new_err)?;
+        let frames = Frames::import(batch, schema.as_ref()).map_err(|error| as_refusal(batch.py(), error))?;
+        if schema.is_none() {
+            check_names(frames.fields()).map_err(InvalidError::new_err)?;
+        }
         Ok(Self(Mutex::new(Reading { frames, schema, rows: None })))
     }
 }

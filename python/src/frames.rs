@@ -14,15 +14,20 @@ use arrow_data::ArrayData;
 use arrow_schema::{ArrowError, DataType, Field, FieldRef, Fields};
 use pyo3::prelude::*;
 use pyo3::types::PyCapsule;
-use s3mq_queue::rows::MAX_DEPTH;
+use s3mq_queue::rows::{MAX_DEPTH, Schema};
 
+use crate::column_types::{Exporter, check_index};
 use crate::errors::InvalidError;
 use crate::options::Argument;
-use crate::pandas;
 
 pub(crate) const SCHEMA: &CStr = c"arrow_schema";
 pub(crate) const ARRAY: &CStr = c"arrow_array";
 pub(crate) const STREAM: &CStr = c"arrow_array_stream";
+/// The format of a struct in Arrow's C interface.
+const STRUCT: &str = "+s";
+
+pub(crate) const DATA: &str = "data";
+pub(crate) const KEY: &str = "key";
 
 pub(crate) fn invalid(error: ArrowError) -> PyErr {
     InvalidError::new_err(format!("the Arrow data can't be used: {error}"))
@@ -34,13 +39,39 @@ pub(crate) fn import_schema(value: &Bound<'_, PyAny>) -> PyResult<Option<Fields>
     let capsule = export.call0()?.cast_into::<PyCapsule>()?;
     // SAFETY: the name of the capsule promises this struct, and the capsule outlives its use.
     let schema = unsafe { capsule.pointer_checked(Some(SCHEMA))?.cast().as_ref() };
-    let DataType::Struct(fields) = data_type(schema)? else { return Ok(None) };
-    pandas::check(schema).map_err(InvalidError::new_err)?;
-    Ok(Some(fields))
+    check_depth(schema)?;
+    if schema.format() != STRUCT {
+        return Ok(None);
+    }
+    check_rows(Exporter::of(value)?, schema, &Fields::empty()).map_err(InvalidError::new_err)?;
+    Ok(Some(arrow_schema::Schema::try_from(schema).map_err(invalid)?.fields))
+}
+
+/// Checks the types of a frame for a table of rows with these columns.
+fn check_rows(exporter: Exporter, frame: &FFI_ArrowSchema, table: &Fields) -> Result<(), String> {
+    if frame.format() != STRUCT {
+        return Err("the table has rows, so the batch must be a table, not one column".to_owned());
+    }
+    frame
+        .children()
+        .try_for_each(|column| exporter.check(column.name().unwrap_or_default(), column, table))?;
+    check_index(frame)
+}
+
+/// The same for a table of bytes. No other column of the frame is sent.
+fn check_bytes(exporter: Exporter, frame: &FFI_ArrowSchema) -> Result<(), String> {
+    let table = Fields::from(vec![Field::new(KEY, DataType::Utf8, true)]);
+    if frame.format() != STRUCT {
+        return exporter.check(DATA, frame, &table);
+    }
+    frame.children().try_for_each(|column| match column.name() {
+        Some(name @ (DATA | KEY)) => exporter.check(name, column, &table),
+        _ => Ok(()),
+    })
 }
 
 /// Arrow would follow any nesting, to the end of the stack.
-fn data_type(schema: &FFI_ArrowSchema) -> PyResult<DataType> {
+fn check_depth(schema: &FFI_ArrowSchema) -> PyResult<()> {
     fn fits(schema: &FFI_ArrowSchema, levels: usize) -> bool {
         levels > 0 && schema.children().chain(schema.dictionary()).all(|child| fits(child, levels - 1))
     }
@@ -48,7 +79,7 @@ fn data_type(schema: &FFI_ArrowSchema) -> PyResult<DataType> {
     if !fits(schema, 2 * MAX_DEPTH + 3) {
         return Err(InvalidError::new_err(format!("a column is nested more than {MAX_DEPTH} levels deep")));
     }
-    DataType::try_from(schema).map_err(invalid)
+    Ok(())
 }
 
 /// An iterator over the parts of a table. A row that is null masks whatever its columns have.
@@ -57,13 +88,12 @@ pub(crate) struct Frames {
     fields: Fields,
     /// Whether the arrays are structs, or else the only column.
     is_table: bool,
-    /// Why its columns can't be taken for rows.
-    problem: Option<String>,
 }
 
 impl Frames {
-    /// What is no table becomes the column `name`.
-    pub(crate) fn import(value: &Bound<'_, PyAny>, name: &str) -> PyResult<Self> {
+    /// `table` is the schema of a table of rows. For a table of bytes, a single column becomes the column `data`.
+    pub(crate) fn import(value: &Bound<'_, PyAny>, table: Option<&Schema>) -> PyResult<Self> {
+        let exporter = Exporter::of(value)?;
         if let Some(export) = value.getattr_opt("__arrow_c_array__")? {
             let (schema, array): (Bound<'_, PyCapsule>, Bound<'_, PyCapsule>) = export.call0()?.extract()?;
             let (schema_at, array_at) =
@@ -71,7 +101,7 @@ impl Frames {
             // SAFETY: the names of the capsules promise these structs, and the capsules outlive their use.
             let (schema, array) =
                 unsafe { (schema_at.cast().as_ref(), FFI_ArrowArray::from_raw(array_at.cast().as_ptr())) };
-            return Self::new(schema, once(Ok(array)), name);
+            return Self::new(schema, once(Ok(array)), exporter, table);
         }
         let Some(export) = value.getattr_opt("__arrow_c_stream__")? else {
             return Err(Argument { name: "batch", value }.wrong_type("an Arrow table, record batch or array"));
@@ -85,32 +115,31 @@ impl Frames {
             let array = stream.get(stream.0.get_next, FFI_ArrowArray::empty());
             array.map(|array| (!array.is_released()).then_some(array)).transpose()
         };
-        Self::new(&schema, from_fn(next).fuse(), name)
+        Self::new(&schema, from_fn(next).fuse(), exporter, table)
     }
 
     fn new(
         schema: &FFI_ArrowSchema,
         arrays: impl Iterator<Item = Result<FFI_ArrowArray, ArrowError>> + Send + 'static,
-        name: &str,
+        exporter: Exporter,
+        table: Option<&Schema>,
     ) -> PyResult<Self> {
-        let nullable = |field: &FieldRef| Field::clone(field).with_nullable(true);
-        let (fields, is_table) = match data_type(schema)? {
-            DataType::Struct(fields) => (fields.iter().map(nullable).collect(), true),
-            kind => (vec![Field::new(name, kind, true)].into(), false),
+        check_depth(schema)?;
+        let checked = match table {
+            Some(table) => check_rows(exporter, schema, table.arrow().fields()),
+            None => check_bytes(exporter, schema),
         };
-        Ok(Self { arrays: Box::new(arrays), fields, is_table, problem: pandas::check(schema).err() })
+        checked.map_err(InvalidError::new_err)?;
+        let nullable = |field: &FieldRef| Field::clone(field).with_nullable(true);
+        let (fields, is_table) = match DataType::try_from(schema).map_err(invalid)? {
+            DataType::Struct(fields) => (fields.iter().map(nullable).collect(), true),
+            kind => (vec![Field::new(DATA, kind, true)].into(), false),
+        };
+        Ok(Self { arrays: Box::new(arrays), fields, is_table })
     }
 
     pub(crate) fn fields(&self) -> &Fields {
         &self.fields
-    }
-
-    /// Checks that it can be sent to a table of rows.
-    pub(crate) fn check_rows(&self) -> Result<(), String> {
-        if !self.is_table {
-            return Err("the table has rows, so the batch must be a table, not one column".to_owned());
-        }
-        self.problem.clone().map_or(Ok(()), Err)
     }
 
     fn read(&self, mut array: FFI_ArrowArray) -> Result<StructArray, ArrowError> {

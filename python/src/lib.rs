@@ -6,6 +6,7 @@
 
 mod arrow;
 mod call;
+mod column_types;
 mod consumer;
 mod errors;
 mod frames;
@@ -13,7 +14,6 @@ mod logs;
 mod message;
 mod metrics;
 mod options;
-mod pandas;
 mod producer;
 mod queue;
 mod runtime;

@@ -1,0 +1,60 @@
+"""Refusing the columns of pandas that pyarrow would change as it exports them.
+
+For a column of Python objects, pyarrow guesses one type and casts all values to it. A datetime that follows a date
+loses its time, and one with a zone that follows one without is shifted. The exported data has no trace of that.
+"""
+
+import sys
+from datetime import date, datetime
+from importlib import import_module
+from typing import Any
+
+from ._errors import InvalidError
+
+# What `infer_dtype` calls the columns that pyarrow always takes as they are.
+_PLAIN = ("string", "bytes", "boolean", "floating", "empty")
+
+
+def check(batch: Any) -> None:
+    if (pandas := sys.modules.get("pandas")) is None:
+        return
+    if isinstance(batch, pandas.Series):
+        _check_column(pandas, "data", batch)
+    elif isinstance(batch, pandas.DataFrame):
+        for name, column in batch.items():
+            _check_column(pandas, name, column)
+        for level, name in enumerate(batch.index.names):
+            if name is not None:
+                _check_column(pandas, name, batch.index.get_level_values(level))
+
+
+def _check_column(pandas: Any, name: object, column: Any) -> None:
+    if isinstance(column.dtype, pandas.CategoricalDtype):
+        column = column.dtype.categories
+    # pyarrow ends numpy's bytes of a fixed size at their first zero.
+    has_fixed_bytes = column.dtype.type is import_module("numpy").bytes_
+    if not has_fixed_bytes and (column.dtype != object or pandas.api.types.infer_dtype(column) in _PLAIN):
+        return
+    advice = "give it one dtype, or send the rows singly (nothing was sent)"
+    try:
+        exported = import_module("pyarrow").array(column, from_pandas=True)
+        may_differ = has_fixed_bytes or any(kind in str(exported.type) for kind in ("date32", "timestamp["))
+        values = exported.to_pylist() if may_differ else []
+    except (ValueError, TypeError, OverflowError, NotImplementedError) as error:
+        raise InvalidError(f"the column {name} has no Arrow form ({error}); {advice}") from error
+    for seen, value in zip(column, values, strict=False):
+        if not _is_same(seen, value):
+            raise InvalidError(f"in the column {name}, pyarrow would turn {seen!s:.80} into {value!s:.80}; {advice}")
+
+
+def _is_same(seen: Any, exported: Any) -> bool:
+    """Only times and bytes are compared. A null stands for any of pandas's missing values."""
+    if isinstance(exported, dict):
+        fields = dict(seen)
+        return all(_is_same(fields.get(name), value) for name, value in exported.items())
+    if isinstance(exported, list):
+        return all(map(_is_same, seen, exported))
+    if isinstance(exported, datetime) and isinstance(seen, datetime) and exported.tzinfo and seen.tzinfo:
+        # In the hour that a change of the clocks repeats, times of different zones are never equal.
+        return not seen - exported
+    return not (isinstance(exported, date) or isinstance(seen, bytes)) or bool(seen == exported)

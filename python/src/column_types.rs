@@ -1,0 +1,92 @@
+//! Refuses columns whose Arrow values are not the values that the user sees in the frame.
+
+use arrow_array::ffi::FFI_ArrowSchema;
+use arrow_schema::{DataType, Fields};
+use pyo3::prelude::*;
+use serde_json::Value as Json;
+
+/// Extension types whose stored values mean the same without the type. That doesn't hold for others: pandas stores January
+/// 2026 as 672, and `arrow.bool8` stores true as any number but 0.
+const PLAIN_EXTENSIONS: [&str; 5] =
+    ["arrow.json", "arrow.fixed_shape_tensor", "geoarrow.wkb", "geoarrow.wkt", "ogc.wkb"];
+
+/// The library that has exported a frame or a schema.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Exporter {
+    Polars,
+    Other,
+}
+
+impl Exporter {
+    pub(crate) fn of(value: &Bound<'_, PyAny>) -> PyResult<Self> {
+        for class in value.get_type().mro() {
+            if class.getattr("__module__")?.str()?.to_str()?.split('.').next() == Some("polars") {
+                return Ok(Self::Polars);
+            }
+        }
+        Ok(Self::Other)
+    }
+
+    /// Checks a column for a table with these columns. Its depth must have been checked.
+    pub(crate) fn check(self, name: &str, column: &FFI_ArrowSchema, table: &Fields) -> Result<(), String> {
+        let problem = self.problem(column, table.find(name).map(|(_, field)| field.data_type()));
+        problem.map_or(Ok(()), |problem| Err(format!("the column `{name}` {problem}")))
+    }
+
+    /// `target` is the table's type in the same place, if it has one.
+    fn problem(self, schema: &FFI_ArrowSchema, target: Option<&DataType>) -> Option<String> {
+        let lacked = |kind: &str| Some(format!("has the type {kind}, which Delta lacks; cast it to another"));
+        match metadata(schema, "ARROW:extension:name").as_deref() {
+            // The 16 bytes of some UUIDs would pass for text.
+            Some("arrow.uuid") if target == Some(&DataType::Utf8) => {
+                return Some("has UUIDs where the table has strings; convert them with str()".to_owned());
+            }
+            Some(kind) if kind != "arrow.uuid" && !PLAIN_EXTENSIONS.contains(&kind) => return lacked(kind),
+            _ => {}
+        }
+        match schema.format() {
+            // polars has no bytes of a fixed size. These are the addresses of the objects, and nothing marks them as such.
+            format if self == Self::Polars && format.starts_with("w:") => {
+                Some("has Python objects (polars's type Object); convert them to strings or bytes".to_owned())
+            }
+            "_pli128" => lacked("Int128"),
+            "_plu128" => lacked("UInt128"),
+            _ => {
+                let children =
+                    schema.children().map(|child| (child, target.and_then(|target| within(target, child))));
+                let values = schema.dictionary().map(|values| (values, target));
+                children.chain(values).find_map(|(child, target)| self.problem(child, target))
+            }
+        }
+    }
+}
+
+/// The type within a table's `parent` that gets the values of `child`.
+fn within<'a>(parent: &'a DataType, child: &FFI_ArrowSchema) -> Option<&'a DataType> {
+    match parent {
+        DataType::Struct(fields) => Some(fields.find(child.name()?)?.1.data_type()),
+        DataType::Map(entry, _) => match entry.data_type() {
+            // The fields of a frame's struct become a map's values.
+            DataType::Struct(pair) if child.format() != "+s" => Some(pair.last()?.data_type()),
+            entry => Some(entry),
+        },
+        DataType::List(item) => Some(item.data_type()),
+        // The values of runs.
+        _ => Some(parent),
+    }
+}
+
+/// An index of pandas whose numbers have equal steps is no column, although `set_index` may have made it from one.
+pub(crate) fn check_index(table: &FFI_ArrowSchema) -> Result<(), String> {
+    let described: Json = metadata(table, "pandas").and_then(|json| json.parse().ok()).unwrap_or_default();
+    match described["index_columns"][0]["name"].as_str() {
+        Some(name) if table.children().all(|column| column.name() != Some(name)) => {
+            Err(format!("the index `{name}` of pandas would be lost; make it a column with reset_index()"))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn metadata(schema: &FFI_ArrowSchema, key: &str) -> Option<String> {
+    schema.metadata().ok()?.remove(key)
+}
