@@ -4,8 +4,10 @@
 # usage: scripts/semver.sh [RELEASE]
 set -euo pipefail
 cd "$(dirname "$0")/.."
-release=${1:-4ea5684}
+release=${1:-a9120da}
 crates=(s3mq s3mq-clock s3mq-limits s3mq-queue s3mq-server s3mq-system)
+# Releases before a9120da lack this crate.
+[ -z "$(git ls-tree "$release" crates/rows)" ] || crates+=(s3mq-rows)
 
 version=0.51.0
 root=${XDG_CACHE_HOME:-$HOME/.cache}/s3mq/cargo-semver-checks-$version

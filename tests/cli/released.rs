@@ -26,9 +26,10 @@ mod programs {
     #[path = "4ea5684/examples/quickstart.rs"] mod fourth_quickstart;
     #[path = "4ea5684/examples/subscription.rs"] mod fourth_subscription;
     #[path = "4ea5684/types.rs"] mod fourth_types;
+    #[path = "a9120da/types.rs"] mod fifth_types;
 }
 
-const RELEASES: [&str; 4] = ["4b0107a", "47941dd", "1f31d85", "4ea5684"];
+const RELEASES: [&str; 5] = ["4b0107a", "47941dd", "1f31d85", "4ea5684", "a9120da"];
 const SHORT_BENCH: &str = "bench --rate 100 --seconds-to-stream 1 --autocommit-duration-ms 100 --quiet";
 
 fn released(release: &str, name: &str) -> PathBuf {
@@ -64,16 +65,19 @@ fn with_results(arguments: &str) -> S3mq {
     command
 }
 
-/// A store that has the table of a release at `table`.
+/// A store that has the tables of a release under the names of their directories.
 fn with_table(release: &str) -> Store {
-    let (store, table) = (Store::start(), released(release, "table"));
+    let (store, directory) = (Store::start(), released(release, ""));
     let config = storage::Config::of_server(store.endpoint(), "s3mq", ACCESS_KEY, SECRET_KEY).unwrap();
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let client = storage::Store::connect(config).await.unwrap();
         // The log sorts first, so no subscription is older than its table.
-        for name in files_below(&table) {
-            let bytes = fs::read(table.join(&name)).unwrap();
-            client.objects().put(&format!("table/{name}").into(), bytes.into()).await.unwrap();
+        for name in files_below(&directory)
+            .into_iter()
+            .filter(|name| name.starts_with("table/") || name.starts_with("rows"))
+        {
+            let bytes = fs::read(directory.join(&name)).unwrap();
+            client.objects().put(&name.into(), bytes.into()).await.unwrap();
         }
     });
     store
@@ -180,8 +184,8 @@ fn released_fields_and_columns_are_written() {
 
 #[test]
 fn released_results_are_reported_compared_and_merged() {
-    let report = with_results("report 4b0107a 47941dd 1f31d85 4ea5684").run();
-    report.exits(0).check(report.stdout.matches("  sustained").count() == 4, "the answers");
+    let report = with_results("report 4b0107a 47941dd 1f31d85 4ea5684 a9120da").run();
+    report.exits(0).check(report.stdout.matches("  sustained").count() == RELEASES.len(), "the answers");
     let page = report.read("report.html");
     report.check(page.contains("<summary>100 messages/s: sustained</summary>"), "one verdict for all");
     report.check(page.contains("begun unknown"), "when the first began");
@@ -189,7 +193,7 @@ fn released_results_are_reported_compared_and_merged() {
         page.matches("<td>unknown</td>").count() == 2,
         "its stage `queued` and its throttled requests",
     );
-    with_results("compare 4b0107a 47941dd,1f31d85,4ea5684").run().exits(0);
+    with_results("compare 4b0107a 47941dd,1f31d85,4ea5684,a9120da").run().exits(0);
     let merged = with_results("merge 4b0107a/100.hlog 47941dd/100.hlog").run();
     merged.exits(0).check(merged.stdout.contains(" 470 "), "the messages of both");
 }
@@ -202,7 +206,7 @@ fn the_reference_results_are_reported() {
 #[test]
 fn released_results_are_a_baseline() {
     let bench = with_results(
-        "bench --rate 100 --seconds-to-stream 3 --quiet --baseline 4b0107a,47941dd,1f31d85,4ea5684",
+        "bench --rate 100 --seconds-to-stream 3 --quiet --baseline 4b0107a,47941dd,1f31d85,4ea5684,a9120da",
     )
     .run();
     bench.exits(0);
@@ -267,4 +271,18 @@ fn released_subscriptions_go_on_where_they_were() {
         consumer.exits(0).check(consumer.event("consumed")["received"] == 50, name);
         assert_eq!(backlog(), 0, "{release}: {name}");
     }
+}
+
+#[test]
+fn released_rows_are_appended_to_and_keep_their_subscription_and_dead_letter() {
+    let store = with_table("a9120da");
+    let numbers = |arguments: &str| {
+        let received = store.s3mq(&format!("receive --lake-path {arguments}")).run();
+        let rows = received.exits(0).stdout.lines().map(|line| line.parse::<Value>().unwrap());
+        rows.map(|row| row["n"].as_u64().unwrap()).collect::<Vec<_>>()
+    };
+    store.s3mq("send --lake-path rows").stdin_of("{\"n\":30}\n").run().exits(0);
+    assert_eq!(numbers("rows"), Vec::from_iter(0..=30));
+    assert_eq!(numbers("rows --subscription exclusive"), Vec::from_iter(10..=30));
+    assert_eq!(numbers("rows-dead-letter"), [3]);
 }
