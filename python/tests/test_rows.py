@@ -20,7 +20,7 @@ import polars as pl
 import pyarrow as pa
 import pyarrow.compute as pc
 import pytest
-from conftest import NEVER, PATIENCE, receive, send
+from conftest import NEVER, PATIENCE, Run, end, receive, send
 
 import s3mq
 import s3mq.aio
@@ -480,3 +480,14 @@ def test_asyncio_sends_and_receives_rows(store: Store) -> None:
         return [(message.key, message.row["cents"]) for message in received]
 
     assert asyncio.run(main()) == [("ann", 1), ("bob", 2)]
+
+
+def test_creating_a_table_that_spark_cannot_alter_warns(python: Run) -> None:
+    code = """
+        import pyarrow as pa, s3mq
+        item = pa.struct([pa.field("n", pa.int64(), nullable=False)])
+        for _ in range(2):
+            s3mq.Queue("orders").producer(schema=pa.schema({"items": pa.list_(item)})).close()
+    """
+    status, _, complaints = end(python(code))
+    assert status == 0 and complaints.count("`items.element.n` is NOT NULL within an array") == 1, complaints

@@ -3,6 +3,7 @@
 mod arrow;
 mod delta;
 
+use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ use serde_json::{Map, Value as Json};
 
 pub(crate) use self::arrow::{is_pandas_index, width};
 use self::delta::Purpose;
-use crate::error::SchemaError;
+use crate::error::{SchemaError, excerpt};
 
 /// How many structs, lists and maps may lie within each other in a column. A map takes two levels in Arrow, whose C++
 /// library imports at most 64.
@@ -150,6 +151,28 @@ impl Field {
         }
         all
     }
+
+    /// Notes the path of the first field of a struct that is `NOT NULL` in each kind of place.
+    fn find_nested_not_null(&self, path: &str, within: Option<Within>, found: &mut BTreeMap<Within, String>) {
+        let within = match self.kind {
+            Kind::List | Kind::Map => Some(Within::ListOrMap),
+            _ => within.or(self.is_nullable().then_some(Within::NullableStruct)),
+        };
+        for child in &self.children {
+            let path = join(path, child.name());
+            if let Some(within) = within.filter(|_| self.kind == Kind::Struct && !child.is_nullable()) {
+                found.entry(within).or_insert_with(|| path.clone());
+            }
+            child.find_nested_not_null(&path, within, found);
+        }
+    }
+}
+
+/// A place in which Spark can't cope with `NOT NULL`.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Within {
+    NullableStruct,
+    ListOrMap,
 }
 
 fn join(path: &str, name: &str) -> String {
@@ -230,6 +253,26 @@ impl Schema {
             }
         }
         Ok(())
+    }
+
+    /// What Spark would refuse to do with a table of this schema, because of `NOT NULL` within a column. Each warning names
+    /// the first field that causes it.
+    pub fn warnings(&self) -> Vec<String> {
+        let mut found = BTreeMap::new();
+        self.root.find_nested_not_null("", None, &mut found);
+        let warning = |(within, path): (_, String)| {
+            let problem = match within {
+                Within::NullableStruct => {
+                    "a nullable struct, so Spark's OPTIMIZE fails once that struct is null in a row"
+                }
+                Within::ListOrMap => "an array or a map, so Spark refuses ALTER TABLE",
+            };
+            format!(
+                "`{}` is NOT NULL within {problem}; for Spark, create the table with that field nullable",
+                excerpt(&path)
+            )
+        };
+        found.into_iter().map(warning).collect()
     }
 
     /// Checks that a column can be the key of the messages, and returns its index.

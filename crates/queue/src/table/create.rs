@@ -82,6 +82,11 @@ pub(crate) async fn create_if_absent(
         refuse_foreign_files(lake).await?;
     }
     create(lake, table).await?;
+    if let NewTable::Rows { schema, .. } = table {
+        for warning in schema.warnings() {
+            tracing::warn!("in the new table {}, {warning}", lake.describe());
+        }
+    }
     // Meanwhile, another producer may have created the table, and retention have deleted its first entry.
     if asked.elapsed() > TIP_MAY_BE_STALE { take_back_if_late(lake, 0).await } else { Ok(()) }
 }

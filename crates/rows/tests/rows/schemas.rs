@@ -116,3 +116,25 @@ fn types_that_delta_lacks_are_mapped_or_refused() {
     let indexed = vec![Field::new("x", Int64, true), Field::new("__index_level_0__", Int64, true)];
     assert_eq!(Schema::from_arrow(&arrow_schema::Schema::new(indexed)), Ok(only("long")));
 }
+
+#[test]
+fn not_null_is_warned_of_only_where_spark_cannot_cope_with_it() {
+    let required =
+        |kind: Json| json!({"type": "struct", "fields": [{"name": "n", "type": kind, "nullable": false}]});
+    let item = || required(json!("long"));
+    for (kind, start) in [
+        (item(), "`x.n` is NOT NULL within a nullable struct"),
+        (list(item()), "`x.element.n` is NOT NULL within an array"),
+        (
+            map("string", record([("inner", item())])),
+            "`x.value.inner.n` is NOT NULL within an array or a map",
+        ),
+    ] {
+        let warnings = only(kind).warnings();
+        assert!(matches!(&warnings[..], [warning] if warning.starts_with(start)), "{warnings:?}");
+    }
+    let no_nulls = json!({"type": "array", "elementType": "long", "containsNull": false});
+    for fine in [schema(&required(item())), only(no_nulls), only(map("string", "long"))] {
+        assert_eq!(fine.warnings(), [""; 0]);
+    }
+}
