@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import _thread
 import asyncio
 import threading
 import weakref
@@ -33,7 +34,9 @@ class Callbacks:
         self.added = self._called = 0
         self._waiting: deque[tuple[Confirmation, Callback]] = deque()
         # Reentrant, and released wholly by a wait: a signal handler may flush in the middle of `add`.
-        self._progress = threading.Condition(threading.RLock())
+        # gevent leaves this lock as it is, so it works between real threads. No greenlet waits while it has the lock.
+        self._progress = threading.Condition(_thread.RLock())
+        self._is_started = False
         self._thread: threading.Thread | None = None
         self._loops: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, _Due] = weakref.WeakKeyDictionary()
         all_callbacks.add(self)
@@ -45,19 +48,20 @@ class Callbacks:
         with self._progress:
             self._waiting.append((confirmation, callback))
             try:
-                if self._thread is None:
-                    self._thread = threading.Thread(target=self._run, name="s3mq-callbacks", daemon=True)
-                    self._thread.start()
+                if not self._is_started:
+                    self._is_started = True
+                    _gevent.start_thread(self._run, "s3mq-callbacks")
             finally:
                 # Last, or such a handler would wait for a thread whose start it has interrupted.
                 self.added += 1
 
     def _run(self) -> None:
+        self._thread = threading.current_thread()
         while True:
             with self._progress:
                 self._progress.notify_all()
                 if not self._waiting:
-                    self._thread = None
+                    self._is_started, self._thread = False, None
                     return
             confirmation, callback = self._waiting.popleft()
             if not confirmation.done():
@@ -86,11 +90,16 @@ class Callbacks:
     def _wait(self, count: int | None, deadline: float | None, caller: threading.Thread) -> None:
         try:
             _awaited[caller] = self
-            if not self._needs(caller) and not _gevent.is_in_hub():
+            if self._needs(caller) or _gevent.is_in_hub():
+                return
+            has_called = partial(self._has_called, count)
+            if _gevent.has_green_threads():
+                is_done = _gevent.sleep_until(has_called, deadline)
+            else:
                 with self._progress:
-                    timeout = None if deadline is None else deadline - monotonic()
-                    if not self._progress.wait_for(partial(self._has_called, count), timeout):
-                        raise TimeoutError("callbacks are still running")
+                    is_done = self._progress.wait_for(has_called, None if deadline is None else deadline - monotonic())
+            if not is_done:
+                raise TimeoutError("callbacks are still running")
         finally:
             _awaited.pop(caller, None)
 

@@ -13,6 +13,8 @@ from ._types import Seconds
 
 T = TypeVar("T")
 _READABLE = 1
+# The main thread's hub, once that thread has used s3mq. gevent doesn't tell it to other threads.
+_main_hub: Any = None
 
 
 def _gevent() -> Any:
@@ -38,15 +40,54 @@ def is_in_hub() -> bool:
     return is_cooperative() and _gevent().getcurrent() is _gevent().get_hub()
 
 
+def _hub() -> Any:
+    global _main_hub
+    if (hub := _gevent().get_hub()).main_hub:
+        _main_hub = hub
+    return hub
+
+
+def _is_in_main_thread() -> bool:
+    return bool(_hub().main_hub)
+
+
+def start_thread(work: Callable[[], None], name: str) -> None:
+    """Starts a daemon thread, or its like under gevent.
+
+    There, a `Thread` is a greenlet of the caller's real thread. In gevent's pool it would stop when the caller's task
+    ends. So the work goes to the main thread, where the program's sockets are, or else to a real thread.
+    """
+    if not has_green_threads():
+        threading.Thread(target=work, name=name, daemon=True).start()
+    elif _is_in_main_thread():
+        _gevent().spawn(work)
+    elif _main_hub is not None:
+        _main_hub.loop.run_callback_threadsafe(_gevent().spawn, work)
+    else:
+        _gevent().monkey.get_original("_thread", "start_new_thread")(work, ())
+
+
 def repeat(work: Callable[[], None], seconds: float) -> None:
-    """Does it again and again in a greenlet, which doesn't keep `gevent.wait()` from returning."""
+    """Does it again and again in the background, without keeping `gevent.wait()` from returning."""
 
     def run() -> None:
         while True:
-            _gevent().sleep(seconds, ref=False)
+            # The hub of another thread would end for lack of work.
+            _gevent().sleep(seconds, ref=not _is_in_main_thread())
             work()
 
-    _gevent().spawn(run)
+    start_thread(run, "s3mq-timer")
+
+
+def sleep_until(is_done: Callable[[], bool], deadline: float | None) -> bool:
+    """Returns False at the deadline. It polls, since gevent's locks raise LoopExit if only another thread can free them."""
+    seconds = 0.0
+    while not is_done():
+        if deadline is not None and monotonic() >= deadline:
+            return False
+        _gevent().sleep(seconds)
+        seconds = min(seconds + 0.001, 0.02)
+    return True
 
 
 class _Waiters:
@@ -76,7 +117,7 @@ _waiters: weakref.WeakKeyDictionary[Any, _Waiters] = weakref.WeakKeyDictionary()
 
 def wait(call: _native.Call[T], timeout: Seconds | None) -> T:
     """The greenlet itself polls the call, so a kill or a timeout can't come between a result and its return."""
-    seconds, hub, token = _native.seconds(timeout), _gevent().get_hub(), id(call)
+    seconds, hub, token = _native.seconds(timeout), _hub(), id(call)
     deadline = None if seconds is None else monotonic() + seconds
     if (waiters := _waiters.get(hub)) is None:
         waiters = _waiters[hub] = _Waiters(hub)

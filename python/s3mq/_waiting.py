@@ -26,18 +26,22 @@ def forward_logs() -> None:
         logger.log(level, text)
 
 
+def _forward_until_the_end() -> None:
+    with _forwarding:
+        forward_logs()
+
+
 def start_logging() -> None:
     """Also forwards records while no call waits. The queue's own threads never take the GIL, so they can't."""
     if _gevent.has_green_threads():
         # Handlers may have gevent's locks and sockets, which a real thread can't use.
-        _gevent.repeat(forward_logs, seconds=0.2)
+        _gevent.repeat(_forward_until_the_end, seconds=0.2)
         return
 
     def forward() -> None:
         while True:
             _native.wait_for_logs()
-            with _forwarding:
-                forward_logs()
+            _forward_until_the_end()
 
     threading.Thread(target=forward, name="s3mq-logging", daemon=True).start()
 

@@ -117,6 +117,68 @@ def test_records_are_logged_while_no_call_waits(python: Run) -> None:
     assert end(python(patched(code)))[:2] == (0, "True\n")
 
 
+@pytest.mark.parametrize("store", [rule("action = 'status'\nstatus = 403", "*01.json")], indirect=True, ids=["403"])
+def test_records_are_logged_if_only_the_pool_has_used_s3mq(python: Run) -> None:
+    code = """
+        import gevent, logging, s3mq
+        logged = []
+        logging.getLogger("s3mq").addFilter(lambda record: "403" in record.getMessage() and logged.append(record))
+        gevent.get_hub().threadpool.apply(lambda: s3mq.Queue("orders").producer().send("a"))
+        while not logged:
+            gevent.sleep(0.01)
+    """
+    assert end(python(PATCH + textwrap.dedent(code)))[0] == 0
+
+
+@pytest.mark.parametrize("patch", PATCHES)
+@pytest.mark.parametrize("opened", ["open()", "pool.apply(open)"])
+def test_the_pool_and_greenlets_add_callbacks_and_wait_for_them(python: Run, patch: str, opened: str) -> None:
+    code = f"""
+        import gevent, s3mq, sys, time
+        pool, called = gevent.get_hub().threadpool, []
+
+        def open():
+            return s3mq.Queue("orders").producer(commit_interval=3600)
+
+        def send(text, seconds=0):
+            producer.send(text).add_done_callback(lambda _: (time.sleep(seconds), called.append(text)))
+
+        def flush(name):
+            for number in range(100):
+                send(text := name + str(number))
+                if number % 10 == 0:
+                    producer.flush()
+                    assert text in called
+
+        with {opened} as producer:
+            pool.apply(send, ["pool", 0.1])
+            send("greenlet")
+            producer.flush()
+            print(*called)
+            sys.setswitchinterval(1e-5)
+            for task in [*(pool.spawn(flush, name) for name in "abc"), gevent.spawn(flush, "d")]:
+                task.get()
+        print(len(called))
+    """
+    assert end(python(PATCHES[patch] + textwrap.dedent(code))) == (0, "pool greenlet\n402\n", "")
+
+
+def test_threads_of_the_pool_leave_no_files_open(python: Run) -> None:
+    code = """
+        import gc, gevent.threadpool, os
+        with queue.producer(commit_interval=0) as producer:
+            (sent := producer.send("a")).result()
+            files = len(os.listdir("/dev/fd"))
+            for _ in range(30):
+                pool = gevent.threadpool.ThreadPool(1)
+                pool.apply(sent.result)
+                pool.kill()
+            gc.collect()
+            print(len(os.listdir("/dev/fd")) - files < 30)
+    """
+    assert end(python(patched(code))) == (0, "True\n", "")
+
+
 def test_eventlet_is_refused_by_name(python: Run) -> None:
     status, _, complaints = end(python("import eventlet; eventlet.monkey_patch(); import s3mq; s3mq.Queue('orders')"))
     assert status == 1 and "s3mq.UnsupportedError: eventlet has patched" in complaints, complaints
