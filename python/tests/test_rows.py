@@ -6,6 +6,7 @@ import json
 import math
 import random
 import struct
+import sys
 from collections import OrderedDict
 from collections.abc import Iterator
 from datetime import date, datetime, timedelta, timezone
@@ -491,3 +492,23 @@ def test_creating_a_table_that_spark_cannot_alter_warns(python: Run) -> None:
     """
     status, _, complaints = end(python(code))
     assert status == 0 and complaints.count("`items.element.n` is NOT NULL within an array") == 1, complaints
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux caps memory")
+def test_a_small_frame_that_stands_for_gigabytes_is_converted_in_parts(python: Run) -> None:
+    code = """
+        import pyarrow as pa, re, resource, s3mq
+        schema = pa.schema({f"c{index}": pa.decimal128(38) for index in range(100)} | {"n": pa.int8()})
+        frame = pa.table({"n": [None] * 1_000_000 + [128]})
+        with s3mq.Queue("orders").producer(schema=schema) as producer, open("/proc/self/status") as status:
+            cap = (int(re.search(r"VmData:\\s*(\\d+)", status.read())[1]) << 10) + (500 << 20)
+            resource.setrlimit(resource.RLIMIT_DATA, (cap, cap))
+            try:
+                producer.send_batch(frame)
+            except s3mq.InvalidError as error:
+                print(error)
+            producer.send_batch(frame[:170_000])
+        print(producer.committed)
+    """
+    refusal = "row 1000000: `n`: 128 doesn't fit the type byte (nothing was sent)"
+    assert end(python(code))[:2] == (0, f"{refusal}\n170000\n")

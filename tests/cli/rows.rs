@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use crate::harness::{EARLY, Finished, S3mq, at_once, s3mq};
+use crate::harness::{EARLY, Finished, S3mq, at_once, by, s3mq};
 use crate::store::Store;
 use crate::user_files::as_saved;
 
@@ -153,4 +153,56 @@ fn what_cannot_be_sent_as_rows_is_refused_before_anything_starts() {
     refused(&format!("{BENCH} --preload-versions 3"), &plain, ORDERS, &["--preload-versions", "--schema"]);
     refused(&format!("{BENCH} --subscription s --subscription-type key_shared"), &plain, ORDERS, &["--keys"]);
     assert_eq!(store.keys(), [""; 0]);
+}
+
+/// A struct of so many fields of one type, from `c0` on.
+fn wide(count: usize, kind: &str) -> Value {
+    let names = Vec::from_iter((0..count).map(|index| format!("c{index}")));
+    fields(&Vec::from_iter(names.iter().map(|name| (name.as_str(), json!(kind)))))
+}
+
+fn array_of(element: Value) -> Value {
+    fields(&[("items", json!({ "type": "array", "elementType": element, "containsNull": true }))])
+}
+
+fn empty_items(count: usize) -> String {
+    format!("{{\"items\":[{}{{}}]}}\n", "{},".repeat(count - 1))
+}
+
+/// Sends to the table `t` under a cap on all memory that the process allocates, whether it uses it or not.
+fn send_within(mebibytes: usize, store: &Store, schema: &Value, lines: String) -> Finished {
+    let capped = ["prlimit", &format!("--data={}", mebibytes << 20), env!("CARGO_BIN_EXE_s3mq")];
+    // The stacks of threads count too.
+    let send =
+        store.reached_by(by(&capped, "send --lake-path t --schema schema")).env("TOKIO_WORKER_THREADS", "2");
+    fs::write(send.path("schema"), schema.to_string()).unwrap();
+    send.stdin_of(lines).run()
+}
+
+#[test]
+fn a_line_that_stands_for_gigabytes_of_nulls_is_refused_within_a_memory_cap() {
+    let (store, schema) = (Store::start(), array_of(wide(17, "decimal(38,0)")));
+    // The first line is also checked before the table is created.
+    for (before, place) in [("", "line 1"), ("{}\n", "line 2")] {
+        let lines = before.to_owned() + &empty_items(11_000_000);
+        send_within(700, &store, &schema, lines).exits(2).complains(&[place, "`items`", "268435456 bytes"]);
+    }
+    assert_eq!(store.s3mq("receive --lake-path t").run().exits(0).stdout, "{\"items\":null}\n");
+}
+
+#[test]
+fn short_lines_with_many_nulls_are_sent_within_a_memory_cap() {
+    // 60 kB of JSON, and 320 MB in memory.
+    let (schema, lines) = (array_of(wide(1_000, "decimal(38,0)")), empty_items(400).repeat(50));
+    let sent = send_within(300, &Store::start(), &schema, lines);
+    sent.exits(0).check(sent.stderr.contains("committed: 50"), "all rows");
+}
+
+#[test]
+fn thousands_of_sparse_columns_are_sent_within_a_memory_cap() {
+    for (kind, value) in [("long", "1"), ("string", "\"a\"")] {
+        let lines = (0..400).map(|row| format!("{{\"c{}\":{value}}}\n", 15 * row)).collect();
+        let sent = send_within(400, &Store::start(), &wide(6_000, kind), lines);
+        sent.exits(0).check(sent.stderr.contains("committed: 400"), "all rows");
+    }
 }
