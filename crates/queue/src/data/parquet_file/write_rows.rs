@@ -13,6 +13,11 @@ use super::{CREATED_BY, Encoded, checksum, statistics};
 /// A column whose dictionary reaches this size goes on without one. A larger one is slow, and saves little in a small file.
 const DICTIONARY_BYTES: usize = 128 << 10;
 
+/// How many columns get delta encoding, and how many may have a dictionary. The Parquet crate reserves 1 MiB and 72 KiB for
+/// each such column, however few values it has: gigabytes for a table of thousands of columns.
+const DELTA_COLUMNS: usize = 32;
+const DICTIONARY_COLUMNS: usize = 512;
+
 /// Writes one data file.
 pub(super) struct RowWriter {
     writer: ArrowWriter<Vec<u8>>,
@@ -27,15 +32,20 @@ impl RowWriter {
             .set_statistics_enabled(EnabledStatistics::Chunk)
             .set_dictionary_page_size_limit(DICTIONARY_BYTES)
             .set_offset_index_disabled(true);
-        for leaf in ArrowSchemaConverter::new().convert(schema.arrow())?.columns() {
+        let mut deltas = 0..DELTA_COLUMNS;
+        let leaves = ArrowSchemaConverter::new().convert(schema.arrow())?;
+        for (index, leaf) in leaves.columns().iter().enumerate() {
             let path = leaf.path().clone();
+            if index >= DICTIONARY_COLUMNS {
+                properties = properties.set_column_dictionary_enabled(path.clone(), false);
+            }
             properties = match leaf.physical_type() {
                 // Their bounds leave out NaN, which DuckDB and Spark sort above all numbers, and would skip.
                 Type::FLOAT | Type::DOUBLE => {
                     properties.set_column_statistics_enabled(path, EnabledStatistics::None)
                 }
                 // Ids and times rise and seldom repeat, and few values take few bits this way too.
-                Type::INT32 | Type::INT64 => properties
+                Type::INT32 | Type::INT64 if deltas.next().is_some() => properties
                     .set_column_dictionary_enabled(path.clone(), false)
                     .set_column_encoding(path, Encoding::DELTA_BINARY_PACKED),
                 _ => properties,
