@@ -51,6 +51,9 @@ pub(crate) enum CoreError {
     Stalled { place: String, answer: String, seconds: f64, detail: String },
     #[error("the commit of version {version} failed after {attempts} attempts in {seconds:.1} s: {detail}")]
     Commit { version: u64, attempts: u32, seconds: f64, detail: String },
+    /// The log no longer shows whether another producer of the group has committed our files.
+    #[error("cannot commit to the table at {place}: {detail}")]
+    CommitUnknown { place: String, detail: String },
     #[error("cannot {action} the table at {place}: {detail}")]
     Table { action: &'static str, place: String, detail: String },
     #[error("cannot {action} {place}: {reason}")]
@@ -255,7 +258,7 @@ impl CoreError {
 
     /// Whether a commit was given up for another reason than a request that failed.
     pub(crate) fn is_of_a_commit(&self) -> bool {
-        matches!(self, Self::Commit { .. } | Self::Table { action: "commit to", .. })
+        matches!(self, Self::Commit { .. } | Self::CommitUnknown { .. })
     }
 
     /// Whether opening failed because of what is in the log, and not because of the store.

@@ -327,6 +327,7 @@ impl From<CoreError> for QueueError {
             Core::Commit { version, attempts, seconds, detail } => {
                 Self::Commit { version, attempts, seconds, detail }
             }
+            Core::CommitUnknown { place, detail } => Self::Table { action: "commit to", place, detail },
             Core::Table { action, place, detail } | Core::OutsideLog { action, place, detail } => {
                 Self::Table { action, place, detail }
             }
@@ -414,6 +415,7 @@ mod tests {
             Request { what: "GET".into(), detail: detail(), cause: Cause::Other },
             Stalled { place: place(), answer: "is silent".into(), seconds: 1.25, detail: detail() },
             Commit { version: 1, attempts: 2, seconds: 3.25, detail: detail() },
+            CommitUnknown { place: place(), detail: detail() },
             Table { action, place: place(), detail: detail() },
             OutsideLog { action, place: place(), detail: detail() },
             NoTable(place()),

@@ -323,7 +323,7 @@ impl Proposal for GroupCommit {
             let place = self.lake.describe();
             let detail = "versions were cleaned away before this producer had read them; another may have committed its \
                           messages in them";
-            return Err(CoreError::Table { action: "commit to", place, detail: detail.to_owned() }.into());
+            return Err(CoreError::CommitUnknown { place, detail: detail.to_owned() }.into());
         }
         // It isn't known which files of others these versions committed. Only files announced from here on are considered.
         self.read_after = next - 1;
@@ -413,7 +413,7 @@ mod tests {
         assert_eq!(committed(&group), [(1, 0)]);
         assert_eq!((group.read_after, group.tip.get().version), (19, 19));
         group.own[0].stamps.sealed_us -= 6_000_000;
-        assert!(group.skipped(30).is_err());
+        assert!(matches!(group.skipped(30), Err(NotCommitted::Failed(error)) if error.is_of_a_commit()));
     }
 
     #[tokio::test]
