@@ -86,7 +86,9 @@ mod tests {
         for messages in [1_000, 100_000] {
             let batch = (0..messages).map(|_| "1724403133.066217").collect();
             assert_eq!(
-                decode(parquet_file::encode(batch, 0, 0, Default::default()).unwrap().body),
+                decode(
+                    parquet_file::encode(batch, 0, 0, Default::default(), &Default::default()).unwrap().body
+                ),
                 Ok(messages)
             );
         }

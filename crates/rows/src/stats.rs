@@ -16,22 +16,21 @@ use crate::schema::{Field, Kind, Schema};
 use crate::time::{NANOS_PER_DAY, civil_from_days};
 use crate::value::Value;
 
-/// How many columns have statistics, counting each field of a struct. This is Delta's default too.
-const MAX_COLUMNS: usize = 32;
 /// How many characters of a string a bound has.
 const MAX_CHARS: usize = 32;
 
-/// The number of rows, and the bounds and null counts of the first 32 columns, counting each field of a struct.
+/// The number of rows, and the bounds and null counts of some columns. Each field of a struct is a column.
 #[derive(Clone, Debug)]
 pub struct Stats {
     schema: Schema,
     rows: u64,
-    /// In the schema's order, depth first.
-    columns: Vec<ColumnStats>,
+    /// In the schema's order, depth first; `None` for a column without statistics.
+    columns: Vec<Option<ColumnStats>>,
 }
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 struct ColumnStats {
+    kind: Kind,
     /// Includes the rows in which a struct around it is null.
     nulls: u64,
     bounds: Bounds,
@@ -52,13 +51,24 @@ enum Bound {
     /// Also the digits of a decimal, and days or microseconds since 1970.
     Integer(i128),
     Float(f64),
-    Text(String),
+    /// With whether the text was shortened.
+    Text(String, bool),
 }
 
 impl Stats {
-    /// Those of no rows.
+    /// How many columns have statistics unless a table says otherwise. A list or a map counts as one.
+    pub const DEFAULT_COLUMNS: usize = 32;
+
+    /// The statistics of no rows, for the first [`Self::DEFAULT_COLUMNS`] columns.
     pub fn new(schema: &Schema) -> Self {
-        Self { schema: schema.clone(), rows: 0, columns: vec![ColumnStats::default(); MAX_COLUMNS] }
+        let mut left = 0..Self::DEFAULT_COLUMNS;
+        Self::for_columns(schema, |_| left.next().is_some())
+    }
+
+    /// The statistics of no rows, for chosen columns. `is_chosen` gets the path of each column in the schema's order, such as
+    /// `["address", "zip"]`.
+    pub fn for_columns(schema: &Schema, mut is_chosen: impl FnMut(&[&str]) -> bool) -> Self {
+        Self { schema: schema.clone(), rows: 0, columns: choose(&schema.root.children, &[], &mut is_chosen) }
     }
 
     /// Includes the rows of a batch. Panics unless it was built with the schema or conformed to it.
@@ -72,11 +82,14 @@ impl Stats {
         let section = |name: &'static str, value: Entry| {
             Some((name.into(), by_name(&self.schema.root.children, &mut self.columns.iter(), value)?))
         };
+        let is_wide = self.columns.iter().flatten().any(|column| column.bounds.are_wide(column.kind));
         let sections = [
             Some(("numRecords".into(), Value::Integer(self.rows.into()))),
-            section("minValues", |kind, column| Some(column.bounds.spelled(kind)?.0)),
-            section("maxValues", |kind, column| Some(column.bounds.spelled(kind)?.1)),
-            section("nullCount", |_, column| Some(Value::Integer(column.nulls.into()))),
+            section("minValues", |column| Some(column.bounds.spelled(column.kind)?.0)),
+            section("maxValues", |column| Some(column.bounds.spelled(column.kind)?.1)),
+            section("nullCount", |column| Some(Value::Integer(column.nulls.into()))),
+            // Without this, a reader may answer `max(column)` with a bound that no row has.
+            is_wide.then(|| ("tightBounds".into(), Value::Boolean(false))),
         ];
         let mut json = Vec::new();
         Value::Struct(sections.into_iter().flatten().collect()).write_json(&mut json);
@@ -84,40 +97,58 @@ impl Stats {
     }
 }
 
+/// The empty statistics of the fields of the struct at `parent`, depth first.
+fn choose(
+    fields: &[Arc<Field>],
+    parent: &[&str],
+    is_chosen: &mut dyn FnMut(&[&str]) -> bool,
+) -> Vec<Option<ColumnStats>> {
+    let mut columns = Vec::new();
+    for field in fields {
+        let path = [parent, &[field.name()]].concat();
+        match field.kind {
+            Kind::Struct => columns.extend(choose(&field.children, &path, is_chosen)),
+            kind => {
+                let has_stats = is_chosen(&path) && !kind.is_nested();
+                columns.push(has_stats.then_some(ColumnStats { kind, nulls: 0, bounds: Bounds::Empty }));
+            }
+        }
+    }
+    columns
+}
+
 fn add(
     fields: &[Arc<Field>],
     arrays: &[ArrayRef],
     parent: Option<&NullBuffer>,
-    columns: &mut slice::IterMut<'_, ColumnStats>,
+    columns: &mut slice::IterMut<'_, Option<ColumnStats>>,
 ) {
     for (field, array) in fields.iter().zip(arrays) {
         let present = NullBuffer::union(parent, array.logical_nulls().as_ref());
         match field.kind {
             Kind::Struct => add(&field.children, array.as_struct().columns(), present.as_ref(), columns),
-            Kind::List | Kind::Map => {}
             kind => {
-                let Some(column) = columns.next() else { return };
+                let Some(Some(column)) = columns.next() else { continue };
                 let nulls = present.as_ref().map_or(0, NullBuffer::null_count) as u64;
-                column.merge(ColumnStats { nulls, bounds: Bounds::new(kind, array, present.as_ref()) });
+                column.merge(nulls, Bounds::new(kind, array, present.as_ref()));
             }
         }
     }
 }
 
 /// What a section of the statistics has for a column.
-type Entry = fn(Kind, &ColumnStats) -> Option<Value<'_>>;
+type Entry = fn(&ColumnStats) -> Option<Value<'_>>;
 
 /// The entries of a struct's fields, unless there are none.
 fn by_name<'a>(
     fields: &'a [Arc<Field>],
-    columns: &mut slice::Iter<'a, ColumnStats>,
+    columns: &mut slice::Iter<'a, Option<ColumnStats>>,
     entry: Entry,
 ) -> Option<Value<'a>> {
     let named = |field: &'a Arc<Field>| {
         let value = match field.kind {
             Kind::Struct => by_name(&field.children, columns, entry)?,
-            Kind::List | Kind::Map => return None,
-            kind => entry(kind, columns.next()?)?,
+            _ => entry(columns.next()?.as_ref()?)?,
         };
         Some((field.physical_name.as_str().into(), value))
     };
@@ -126,9 +157,9 @@ fn by_name<'a>(
 }
 
 impl ColumnStats {
-    fn merge(&mut self, other: Self) {
-        self.nulls += other.nulls;
-        self.bounds = match (std::mem::take(&mut self.bounds), other.bounds) {
+    fn merge(&mut self, nulls: u64, bounds: Bounds) {
+        self.nulls += nulls;
+        self.bounds = match (std::mem::take(&mut self.bounds), bounds) {
             (Bounds::Empty, bounds) | (bounds, Bounds::Empty) => bounds,
             (Bounds::Between(min, max), Bounds::Between(low, high)) => {
                 Bounds::Between(if low < min { low } else { min }, if high > max { high } else { max })
@@ -168,7 +199,11 @@ impl Bounds {
             Kind::Float => floats::<Float32Type>(array, present),
             Kind::Double => floats::<Float64Type>(array, present),
             Kind::String => Self::scan(array.as_string::<i32>(), present, |min, max| {
-                Some((Bound::Text(min.chars().take(MAX_CHARS).collect()), Bound::Text(at_least(max)?)))
+                let bound = |bound: String, value: &str| {
+                    let is_shortened = bound != value;
+                    Bound::Text(bound, is_shortened)
+                };
+                Some((bound(min.chars().take(MAX_CHARS).collect(), min), bound(at_least(max)?, max)))
             }),
             _ => Self::Unknown,
         }
@@ -196,6 +231,18 @@ impl Bounds {
         bounds(min, max).map_or(Self::Unknown, |(min, max)| Self::Between(min, max))
     }
 
+    /// Whether a bound is written as a value that the column may not have.
+    fn are_wide(&self, kind: Kind) -> bool {
+        let Self::Between(min, max) = self else { return false };
+        [min, max].into_iter().any(|bound| match bound {
+            Bound::Text(_, is_shortened) => *is_shortened,
+            Bound::Float(float) => *float == 0.0,
+            Bound::Integer(micros) => {
+                matches!(kind, Kind::Timestamp | Kind::TimestampNtz) && micros % 1000 != 0
+            }
+        })
+    }
+
     /// The lower and the upper bound, if both can be written.
     fn spelled(&self, kind: Kind) -> Option<(Value<'_>, Value<'_>)> {
         let Self::Between(min, max) = self else { return None };
@@ -208,7 +255,7 @@ impl Bound {
         // Other years have no spelling that all readers parse.
         let is_usual = |days: i128| (1..=9999).contains(&civil_from_days(days as i64).0);
         match (self, kind) {
-            (Self::Text(text), _) => Some(Value::Text(text.into())),
+            (Self::Text(text, _), _) => Some(Value::Text(text.into())),
             // Some readers sort -0.0 before 0.0.
             (Self::Float(0.0), _) => Some(Value::Double(if is_upper { 0.0 } else { -0.0 })),
             (Self::Float(float), _) => float.is_finite().then_some(Value::Double(*float)),

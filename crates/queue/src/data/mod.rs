@@ -5,3 +5,4 @@ pub(crate) mod columns;
 pub(crate) mod parquet_file;
 pub(crate) mod rows;
 pub(crate) mod stamps;
+pub(crate) mod stats_columns;

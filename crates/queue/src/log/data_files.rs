@@ -1,4 +1,4 @@
-//! The names of data files that their own producer commits.
+//! Data files on their way to a commit: their names, and what may get out of date while they wait.
 
 use std::time::Duration;
 
@@ -32,4 +32,11 @@ pub(crate) async fn store_again_if_old(lake: &Lake, files: &mut [StoredFile]) ->
         }
     }
     Ok(())
+}
+
+/// Drops the statistics of the columns that the table excludes.
+pub(crate) fn restrict_stats(lake: &Lake, files: &mut [StoredFile]) {
+    for StoredFile { stats, .. } in files {
+        *stats = stats.as_ref().and_then(|stats| lake.stats_columns().restrict(stats));
+    }
 }

@@ -14,9 +14,10 @@ use serde::{Deserialize, Serialize};
 use url::Url;
 
 use super::entries::ReadEntry;
-use super::entry::split_uri;
+use super::entry::{Metadata, split_uri};
 use super::file_names::entry_name;
 use super::kept_log::KeptLog;
+use crate::data::stats_columns::StatsColumns;
 use crate::error::{CoreError, Obstacle, shortened};
 use crate::storage::{Cause, Prefix, RequestFailed, Store, one_line};
 
@@ -42,6 +43,8 @@ pub(crate) struct Identity {
     pub is_ours: bool,
     /// Other ids that were found in this same log. Some Delta writers draw a new one when they change the schema.
     pub aliases: Mutex<HashSet<String>>,
+    /// The latest version whose `metaData` was seen, and the columns that have statistics by it.
+    stats_columns: Mutex<(u64, Arc<StatsColumns>)>,
 }
 
 impl Identity {
@@ -118,9 +121,30 @@ impl Lake {
     /// Notes that the table here has this id at `version`. Fails if this is bound to another one.
     pub(crate) fn found_table(&self, id: &str, is_ours: bool, version: u64) -> Result<(), CoreError> {
         let bound = self.identity.as_ref().map(|bound| {
-            bound.get_or_init(|| Identity { id: id.to_owned(), is_ours, aliases: Mutex::default() })
+            bound.get_or_init(|| Identity {
+                id: id.to_owned(),
+                is_ours,
+                aliases: Mutex::default(),
+                stats_columns: Mutex::default(),
+            })
         });
         if bound.is_some_and(|bound| !bound.has(id)) { Err(self.made_anew(version)) } else { Ok(()) }
+    }
+
+    /// Notes the `metaData` that the bound table has at `version`.
+    pub(crate) fn found_metadata(&self, version: u64, metadata: &Metadata) {
+        let Some(table) = self.identity() else { return };
+        let schema = metadata.schema_string.as_deref().unwrap_or_default();
+        let columns = StatsColumns::new(schema, &metadata.configuration);
+        let mut known = table.stats_columns.lock();
+        if version >= known.0 {
+            *known = (version, Arc::new(columns));
+        }
+    }
+
+    /// The columns of the bound table that have statistics, as far as its log was read.
+    pub(crate) fn stats_columns(&self) -> Arc<StatsColumns> {
+        self.identity().map(|table| table.stats_columns.lock().1.clone()).unwrap_or_default()
     }
 
     pub(crate) fn made_anew(&self, known: u64) -> CoreError {

@@ -48,9 +48,10 @@ pub(crate) async fn store_batch(
         _ => std::mem::take(&mut batch.handed_over),
     };
     let sealed_us = batch.sealed_us.unwrap_or_else(|| anchor.now_us());
+    let stats_columns = lake.stats_columns();
     let encode = move || {
         let begun_us = thread_cpu_us();
-        let body = encode(batch, by.producer, first_seq, format);
+        let body = encode(batch, by.producer, first_seq, format, &stats_columns);
         (body, thread_cpu_us() - begun_us)
     };
     let (body, encoding_us) = offload(bytes, encode).await?;

@@ -87,7 +87,10 @@ async fn replace<'a>(
         return Ok(0);
     }
     let bytes: u64 = files.iter().map(|file| file.size).sum();
-    let Encoded { body, stats } = match offload(bytes as usize, || parquet_file::merge(opened)).await? {
+    let columns = lake.stats_columns();
+    let Encoded { body, stats } = match offload(bytes as usize, move || parquet_file::merge(opened, &columns))
+        .await?
+    {
         Ok(merged) => merged,
         Err(problem) => {
             tracing::warn!("{} data files of {} stay as they are: {problem}", files.len(), lake.describe());

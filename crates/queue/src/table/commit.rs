@@ -19,7 +19,7 @@ use super::checkpoint::RecentEntries;
 use super::identity::{IdentityCheck, check_entry, names_the_table};
 use crate::error::CoreError;
 use crate::log::backlog::Backlog;
-use crate::log::data_files::store_again_if_old;
+use crate::log::data_files::{restrict_stats, store_again_if_old};
 use crate::log::entries::Entries;
 use crate::log::entry::{Entry, StoredFile, naming_table};
 use crate::log::lake::Lake;
@@ -51,7 +51,8 @@ pub(crate) trait Proposal {
     /// more of these, since they may be PUT again.
     fn entry(&self) -> Bytes;
 
-    /// The files of the entry that are stored again if they have got too old. Called before each version is tried.
+    /// Our own files in the entry. Before each version is tried, they are stored again if they have got too old, and lose
+    /// the statistics that the table excludes by then.
     fn files_to_keep(&mut self) -> &mut [StoredFile] {
         &mut []
     }
@@ -214,6 +215,7 @@ impl Committer {
             if !unsure {
                 // A freeze after this is harmless: retention deletes a file only once later versions exist.
                 store_again_if_old(&self.lake, proposal.files_to_keep()).await?;
+                restrict_stats(&self.lake, proposal.files_to_keep());
             }
             entry = naming_table(proposal.entry(), self.lake.table_id());
             let put = self.lake.write_entry(self.next, entry.clone(), proposal.commit_id());
@@ -393,6 +395,9 @@ impl Committer {
             // Whether a property counts depends on the protocol.
             let opened = Box::pin(crate::table::open::open(&self.lake)).await?;
             self.access.check(&self.lake, Some(&opened.protocol), Some(&opened.metadata))?;
+        }
+        if let Some(metadata) = &entry.metadata {
+            self.lake.found_metadata(version, metadata);
         }
         if let Some(recent) = &self.recent {
             recent.note(version, bytes);

@@ -98,6 +98,7 @@ pub(crate) async fn open(lake: &Lake) -> Result<Opened, CoreError> {
     }
     let (version, protocol, metadata, snapshot) = latest?;
     lake.found_table(&metadata.id, is_created_by_s3mq(&metadata), version)?;
+    lake.found_metadata(version, &metadata);
     Ok(Opened { version, protocol, metadata, asked, took: asked.elapsed(), snapshot })
 }
 

@@ -86,3 +86,26 @@ fn only_the_first_columns_have_statistics() {
     let json = stats(&wide, &build(&wide, &[r#"{"c31":1,"c32":1}"#]));
     assert!(json.contains(r#""maxValues":{"c31":1}"#) && !json.contains("c32"), "{json}");
 }
+
+#[test]
+fn only_chosen_columns_have_statistics() {
+    let table = schema(&record([("l", list("long")), ("s", record([("m", "long"), ("n", "long")]))]));
+    let mut stats = Stats::for_columns(&table, |path| path != ["s", "m"]);
+    stats.add(&build(&table, &[r#"{"l":[1],"s":{"m":2,"n":3}}"#]));
+    let expected =
+        r#"{"numRecords":1,"minValues":{"s":{"n":3}},"maxValues":{"s":{"n":3}},"nullCount":{"s":{"n":0}}}"#;
+    assert_eq!(stats.to_json(), expected);
+}
+
+#[test]
+fn a_bound_that_no_row_has_is_marked_as_wide() {
+    for (kind, tight, wide) in [
+        ("string", json!("a".repeat(32)), json!("a".repeat(33))),
+        ("timestamp", json!("2026-01-01T00:00:00.123Z"), json!("2026-01-01T00:00:00.123456Z")),
+        ("double", json!(0.5), json!(0.0)),
+    ] {
+        let of = |value| stats(&only(kind), &build(&only(kind), &[json!({ "x": value }).to_string()]));
+        assert!(!of(tight).contains("tightBounds"), "{kind}");
+        assert!(of(wide).ends_with(r#","tightBounds":false}"#), "{kind}");
+    }
+}

@@ -18,6 +18,7 @@ use super::{CREATED_BY, DATA_BYTES, Encoded, HANDED_OVER, checksum};
 use crate::data::batch::Batch;
 use crate::data::columns::{DATA, DUE_US, KEY, PRODUCER, SEQ};
 use crate::data::stamps::write_runs;
+use crate::data::stats_columns::StatsColumns;
 
 /// How the column `data` is encoded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -81,7 +82,9 @@ impl Batch {
     /// # Errors
     /// If they can't be encoded. The text says why.
     pub fn file_bytes(self, format: DataFormat) -> Result<u64, String> {
-        encode(self, 0, 0, format).map(|file| file.body.len() as u64)
+        let schema = self.schema().map(|schema| schema.to_json()).unwrap_or_default();
+        encode(self, 0, 0, format, &StatsColumns::new(&schema, &Default::default()))
+            .map(|file| file.body.len() as u64)
     }
 }
 
@@ -92,6 +95,7 @@ pub(crate) fn encode(
     producer: i32,
     first_seq: u64,
     format: DataFormat,
+    stats_columns: &StatsColumns,
 ) -> Result<Encoded, String> {
     let DataFormat { encoding, compression } = format;
     let mut metadata = Vec::new();
@@ -105,7 +109,7 @@ pub(crate) fn encode(
             .set_key_value_metadata(Some(metadata))
             .set_compression(compression.codec());
         let write = || {
-            let mut writer = RowWriter::new(rows.schema(), properties)?;
+            let mut writer = RowWriter::new(rows.schema(), stats_columns, properties)?;
             writer.write(&rows.finish())?;
             writer.finish()
         };

@@ -12,17 +12,18 @@ use parquet::schema::types::ColumnPath;
 use super::write_rows::RowWriter;
 use super::{CREATED_BY, Data, Encoded, Opened, catch_panic, checksum, expect_rows};
 use crate::data::columns::{PRODUCER, SEQ};
+use crate::data::stats_columns::StatsColumns;
 
 /// How much of a file of rows is decoded at a time.
 const PART_BYTES: usize = 8 << 20;
 
 /// Makes one file with the rows of these in the same order, and with every column that any of them has. It is compressed
 /// and has statistics, since it is for readers of the table: consumers get the original files.
-pub(crate) fn merge(files: Vec<Opened>) -> Result<Encoded, String> {
+pub(crate) fn merge(files: Vec<Opened>, stats_columns: &StatsColumns) -> Result<Encoded, String> {
     let expected = files.iter().map(|file| file.rows).sum();
     let schema = files.first().and_then(|file| Some(file.row_reader.as_ref()?.layout.schema.clone()));
     let write = || match schema {
-        Some(schema) => write_rows(files, &schema),
+        Some(schema) => write_rows(files, &schema, stats_columns),
         None => write(files),
     };
     let (merged, rows) = catch_panic(|| write().map_err(|error| error.to_string()))?;
@@ -40,9 +41,13 @@ impl Opened {
 }
 
 /// Like [`write`] for the files of a table of rows, which get its present schema.
-fn write_rows(files: Vec<Opened>, schema: &s3mq_rows::Schema) -> ParquetResult<(Encoded, u64)> {
+fn write_rows(
+    files: Vec<Opened>,
+    schema: &s3mq_rows::Schema,
+    stats_columns: &StatsColumns,
+) -> ParquetResult<(Encoded, u64)> {
     let properties = WriterProperties::builder().set_compression(Compression::ZSTD(ZstdLevel::default()));
-    let (mut writer, mut count) = (RowWriter::new(schema, properties)?, 0);
+    let (mut writer, mut count) = (RowWriter::new(schema, stats_columns, properties)?, 0);
     for file in files {
         let (mut decoder, mut is_last) = (file.decoder(0, PART_BYTES), false);
         while !is_last {

@@ -35,6 +35,7 @@ mod tests {
     use super::super::{Encoded, encode};
     use super::*;
     use crate::data::batch::Batch;
+    use crate::data::stats_columns::StatsColumns;
 
     #[test]
     fn the_end_of_a_file_gives_its_statistics_or_none() {
@@ -42,7 +43,8 @@ mod tests {
             Schema::from_json(r#"{"type":"struct","fields":[{"name":"id","type":"long"}]}"#).unwrap();
         let mut batch = Batch::new(Some(&schema));
         batch.rows.as_mut().unwrap().push_json(br#"{"id":7}"#).unwrap();
-        let Encoded { body, stats } = encode(batch, 0, 0, Default::default()).unwrap();
+        let columns = StatsColumns::new(&schema.to_json(), &Default::default());
+        let Encoded { body, stats } = encode(batch, 0, 0, Default::default(), &columns).unwrap();
         assert!(stats.as_ref().unwrap().contains(r#""maxValues":{"id":7}"#));
         assert_eq!(statistics_in(&body[4..]), stats);
         for place in 0..body.len() {

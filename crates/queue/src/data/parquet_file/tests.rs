@@ -13,7 +13,7 @@ use super::*;
 use crate::data::batch::Batch;
 
 fn encode(batch: Batch, producer: i32, first_seq: u64, format: DataFormat) -> Result<Bytes, String> {
-    super::encode(batch, producer, first_seq, format).map(|file| file.body)
+    super::encode(batch, producer, first_seq, format, &Default::default()).map(|file| file.body)
 }
 
 fn open(file: Bytes, rows: Option<u64>) -> Result<Opened, String> {
@@ -354,7 +354,9 @@ fn a_merged_file_has_every_column_of_any_file_and_a_checksum() {
     let ours = encode(Batch::from_iter(["a"]), 0, 0, DataFormat::default()).unwrap();
     let data: ArrayRef = Arc::new(BinaryArray::from_iter_values(["b"]));
     let wider = foreign(vec![("amount", Arc::new(Int64Array::from(vec![7]))), ("data", data)]);
-    let merged = merge([ours, wider].map(|file| open(file, Some(1)).unwrap()).into()).unwrap().body;
+    let merged = merge([ours, wider].map(|file| open(file, Some(1)).unwrap()).into(), &Default::default())
+        .unwrap()
+        .body;
     assert_eq!(messages(&decode(merged.clone(), Some(2)).unwrap()), [b"a", b"b"]);
     let mut reader = ParquetRecordBatchReaderBuilder::try_new(merged.clone()).unwrap().build().unwrap();
     let rows = reader.next().unwrap().unwrap();

@@ -9,6 +9,7 @@ use parquet::file::properties::{EnabledStatistics, WriterPropertiesBuilder};
 use s3mq_rows::{Schema, Stats};
 
 use super::{CREATED_BY, Encoded, checksum, statistics};
+use crate::data::stats_columns::StatsColumns;
 
 /// A column whose dictionary reaches this size goes on without one. A larger one is slow, and saves little in a small file.
 const DICTIONARY_BYTES: usize = 128 << 10;
@@ -25,7 +26,11 @@ pub(super) struct RowWriter {
 }
 
 impl RowWriter {
-    pub(super) fn new(schema: &Schema, properties: WriterPropertiesBuilder) -> Result<Self> {
+    pub(super) fn new(
+        schema: &Schema,
+        stats_columns: &StatsColumns,
+        properties: WriterPropertiesBuilder,
+    ) -> Result<Self> {
         // Only with statistics does the footer have the size of strings without their dictionary.
         let mut properties = properties
             .set_created_by(CREATED_BY.to_owned())
@@ -54,7 +59,7 @@ impl RowWriter {
         let options =
             ArrowWriterOptions::new().with_properties(properties.build()).with_skip_arrow_metadata(true);
         let writer = ArrowWriter::try_new_with_options(Vec::new(), schema.arrow().clone(), options)?;
-        Ok(Self { writer, stats: Stats::new(schema) })
+        Ok(Self { writer, stats: Stats::for_columns(schema, |path| stats_columns.contains(path)) })
     }
 
     pub(super) fn write(&mut self, rows: &RecordBatch) -> Result<()> {

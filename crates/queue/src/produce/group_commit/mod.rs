@@ -28,6 +28,7 @@ use super::producer::Progress;
 use crate::error::CoreError;
 use crate::log::MIN_RETENTION;
 use crate::log::announcement::{After, Announcement, table_of_announced};
+use crate::log::data_files::restrict_stats;
 use crate::log::entry::{Entry, Origin, ProducerEpoch, StoredFile, commit_of_files};
 use crate::log::hints::Hints;
 use crate::log::lake::Lake;
@@ -282,6 +283,7 @@ impl Proposal for GroupCommit {
             // Their producers see to them.
             self.others.clear();
         }
+        restrict_stats(&self.lake, &mut self.others);
         &mut self.own
     }
 

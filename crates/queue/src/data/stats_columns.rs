@@ -1,0 +1,141 @@
+//! Which columns of a table have statistics in its log. A bound is a copy of a value that outlives its row, so owners exclude
+//! columns such as e-mail addresses. The rules are Spark's. A setting that can't be understood chooses no column.
+
+use std::collections::{BTreeMap, HashMap};
+
+use s3mq_rows::Stats;
+use serde_json::Value;
+use serde_json::value::{RawValue, to_raw_value};
+
+/// A list of names. It overrides [`COUNT`].
+const NAMES: &str = "delta.dataSkippingStatsColumns";
+/// The first so many columns, or all for -1.
+const COUNT: &str = "delta.dataSkippingNumIndexedCols";
+
+/// The chosen columns by name, each struct with its chosen fields. The default has none.
+#[derive(Debug, Default)]
+pub(crate) struct StatsColumns(BTreeMap<String, StatsColumns>);
+
+/// Values stay text, since a decimal would lose digits as a JSON number.
+type Object = BTreeMap<String, Box<RawValue>>;
+
+impl StatsColumns {
+    /// The choice of a table with this `schemaString` and these properties.
+    pub(crate) fn new(schema: &str, properties: &HashMap<String, String>) -> Self {
+        let schema: Value = serde_json::from_str(schema).unwrap_or_default();
+        if let Some(names) = properties.get(NAMES) {
+            let named = parse_paths(&names.to_lowercase());
+            return Self::choose(&schema, &[], &mut |path| named.iter().any(|named| path.starts_with(named)));
+        }
+        let mut left = 0..match properties.get(COUNT).map(|count| count.trim()) {
+            None => Stats::DEFAULT_COLUMNS,
+            Some("-1") => usize::MAX,
+            Some(count) => count.parse().unwrap_or(0),
+        };
+        Self::choose(&schema, &[], &mut |_| left.next().is_some())
+    }
+
+    /// `is_chosen` gets the path of each column that is no struct, in lower case.
+    fn choose(of_struct: &Value, parent: &[String], is_chosen: &mut dyn FnMut(&[String]) -> bool) -> Self {
+        let chosen = of_struct["fields"].as_array().into_iter().flatten().filter_map(|field| {
+            let name = field["name"].as_str()?;
+            let path = [parent, &[name.to_lowercase()]].concat();
+            let within = Self::choose(&field["type"], &path, is_chosen);
+            let is_chosen =
+                if field["type"]["type"] == "struct" { !within.0.is_empty() } else { is_chosen(&path) };
+            is_chosen.then(|| (name.to_owned(), within))
+        });
+        Self(chosen.collect())
+    }
+
+    pub(crate) fn contains(&self, path: &[&str]) -> bool {
+        path.iter().try_fold(self, |columns, name| columns.0.get(*name)).is_some()
+    }
+
+    /// The `stats` of an `add` without the other columns; `None` if they can't be parsed. A file may have been encoded
+    /// before the table's choice changed, or by an earlier release.
+    pub(crate) fn restrict(&self, stats: &str) -> Option<String> {
+        let mut sections: Object = serde_json::from_str(stats).ok()?;
+        for name in ["minValues", "maxValues", "nullCount"] {
+            if let Some(kept) = sections.remove(name).and_then(|section| self.restrict_struct(&section)) {
+                sections.insert(name.to_owned(), kept);
+            }
+        }
+        serde_json::to_string(&sections).ok()
+    }
+
+    /// `None` if no field is left.
+    fn restrict_struct(&self, values: &RawValue) -> Option<Box<RawValue>> {
+        let values: Object = serde_json::from_str(values.get()).ok()?;
+        let kept = values.into_iter().filter_map(|(name, value)| {
+            let within = self.0.get(&name)?;
+            Some((name, if within.0.is_empty() { value } else { within.restrict_struct(&value)? }))
+        });
+        to_raw_value(&Some(Object::from_iter(kept)).filter(|kept| !kept.is_empty())?).ok()
+    }
+}
+
+/// Splits a list at commas and each path at dots. Backticks quote a name, and two of them within it stand for one.
+fn parse_paths(list: &str) -> Vec<Vec<String>> {
+    let (mut paths, mut path, mut name, mut is_quoted) = (Vec::new(), Vec::new(), String::new(), false);
+    let mut characters = list.chars().chain([',']).peekable();
+    while let Some(character) = characters.next() {
+        match character {
+            '`' if is_quoted && characters.next_if_eq(&'`').is_some() => name.push('`'),
+            '`' => is_quoted = !is_quoted,
+            '.' | ',' if !is_quoted => {
+                path.push(std::mem::take(&mut name));
+                paths.extend((character == ',').then(|| std::mem::take(&mut path)));
+            }
+            _ if character.is_whitespace() && !is_quoted => {}
+            _ => name.push(character),
+        }
+    }
+    paths
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn columns(properties: &[(&str, &str)]) -> StatsColumns {
+        let long = |name: &str| json!({ "name": name, "type": "long" });
+        let mut fields = vec![
+            json!({ "name": "list", "type": { "type": "array", "elementType": "long" } }),
+            json!({ "name": "To", "type": { "type": "struct", "fields": [long("zip"), long("mail")] } }),
+            long("a.`, b"),
+        ];
+        fields.extend((5..=33).map(|number| long(&format!("c{number}"))));
+        let properties = properties.iter().map(|&(name, value)| (name.to_owned(), value.to_owned()));
+        StatsColumns::new(&json!({ "fields": fields }).to_string(), &properties.collect())
+    }
+
+    #[test]
+    fn columns_are_chosen_by_name_or_else_by_count() {
+        let paths = [&["To", "zip"][..], &["To", "mail"], &["a.`, b"], &["c32"], &["c33"]];
+        for (properties, expected) in [
+            (&[][..], [1, 1, 1, 1, 0]),
+            (&[(COUNT, "-1")], [1; 5]),
+            (&[(COUNT, "0")], [0; 5]),
+            (&[(COUNT, "2")], [1, 0, 0, 0, 0]),
+            (&[(COUNT, "few")], [0; 5]),
+            (&[(COUNT, "0"), (NAMES, "to, C33,gone")], [1, 1, 0, 0, 1]),
+            (&[(NAMES, "`To`.mail,`a.``, b`")], [0, 1, 1, 0, 0]),
+            (&[(NAMES, "")], [0; 5]),
+            (&[(NAMES, "`To")], [0; 5]),
+        ] {
+            let columns = columns(properties);
+            assert_eq!(paths.map(|path| u8::from(columns.contains(path))), expected, "{properties:?}");
+        }
+    }
+
+    #[test]
+    fn restricted_statistics_keep_every_digit() {
+        let stats = r#"{"numRecords":1,"minValues":{"To":{"zip":1.000000000000000000001,"mail":2},"c5":3},"nullCount":{"To":{"mail":0}},"tightBounds":false}"#;
+        let expected =
+            r#"{"minValues":{"To":{"zip":1.000000000000000000001}},"numRecords":1,"tightBounds":false}"#;
+        assert_eq!(columns(&[(NAMES, "to.zip")]).restrict(stats).unwrap(), expected);
+    }
+}
