@@ -1,4 +1,4 @@
-//! Data files on their way to a commit: their names, and what may get out of date while they wait.
+//! Data files on their way to a commit: their names, their age and their statistics.
 
 use std::time::Duration;
 
@@ -7,9 +7,13 @@ use uuid::Uuid;
 use super::MIN_DELETED_FILE_RETENTION;
 use super::entry::{ProducerEpoch, StoredFile};
 use super::lake::Lake;
+use crate::data::parquet_file::statistics_in;
 use crate::error::CoreError;
 use crate::random;
 use s3mq_clock::boottime_ns;
+
+/// How much of a file is read for its statistics. It holds the footer of some hundreds of columns.
+const END_BYTES: u64 = 64 << 10;
 
 /// The name of an epoch's file that begins with this sequence number.
 pub(crate) fn predictable_name(by: ProducerEpoch, first_seq: u64) -> String {
@@ -39,4 +43,9 @@ pub(crate) fn restrict_stats(lake: &Lake, files: &mut [StoredFile]) {
     for StoredFile { stats, .. } in files {
         *stats = stats.as_ref().and_then(|stats| lake.stats_columns().restrict(stats));
     }
+}
+
+/// The statistics in the footer of a stored file, if they can be read.
+pub(crate) async fn read_stats(lake: &Lake, path: &str, size: u64) -> Option<String> {
+    statistics_in(&lake.read_end_of_file(&lake.prefix().join(path), size, END_BYTES).await.ok()??)
 }

@@ -464,28 +464,32 @@ pub(crate) fn commit_of_expired(commit_id: Uuid, now_ms: i64, files: &[&LiveFile
     lines
 }
 
-/// The bytes of a commit that replaces `files` with `compacted`, which has the same rows.
+/// A file that a compaction adds: a merged one, or one that the table has already.
+#[derive(Debug)]
+pub(crate) struct CompactedFile {
+    pub path: String,
+    pub size: u64,
+    pub rows: u64,
+    pub stats: Option<String>,
+}
+
+/// The bytes of a commit that replaces files and changes no row. The added files are dated a millisecond apart, from
+/// `first_ms` on.
 pub(crate) fn commit_of_compaction(
     commit_id: Uuid,
     now_ms: i64,
-    files: &[&LiveFile],
-    compacted: &LiveFile,
-    rows: u64,
-    stats: Option<&str>,
+    removed: &[&LiveFile],
+    added: &[CompactedFile],
+    first_ms: i64,
 ) -> Vec<u8> {
     let mut info = commit_info("OPTIMIZE", commit_id, now_ms);
     info["isBlindAppend"] = json!(false);
-    let add = add_action(
-        &compacted.path,
-        compacted.size,
-        stats_or_count(stats, rows),
-        compacted.committed_ms,
-        false,
-    );
-    let mut lines = Vec::with_capacity(256 * (files.len() + 2));
+    let mut lines = Vec::with_capacity(256 * (removed.len() + added.len() + 1));
     push_line(&mut lines, &json!({ "commitInfo": info }));
-    push_line(&mut lines, &add);
-    files.iter().for_each(|file| push_line(&mut lines, &file.remove(now_ms, false)));
+    for (ms, CompactedFile { path, size, rows, stats }) in (first_ms..).zip(added) {
+        push_line(&mut lines, &add_action(path, *size, stats_or_count(stats.as_deref(), *rows), ms, false));
+    }
+    removed.iter().for_each(|file| push_line(&mut lines, &file.remove(now_ms, false)));
     lines
 }
 

@@ -67,7 +67,7 @@ pub(super) async fn youngest_ms(lake: &Lake, files: &[&LiveFile]) -> Result<i64,
 }
 
 /// The files of each producer epoch in the order in which they were stored, and each other file alone. None is empty.
-fn streams<'a>(files: impl IntoIterator<Item = &'a LiveFile>) -> Vec<Vec<&'a LiveFile>> {
+pub(super) fn streams<'a>(files: impl IntoIterator<Item = &'a LiveFile>) -> Vec<Vec<&'a LiveFile>> {
     let mut streams = BTreeMap::<_, Vec<_>>::new();
     for file in files {
         streams.entry(file.origin.map(|origin| origin.by).ok_or(&file.path)).or_default().push(file);

@@ -3,21 +3,29 @@
 //!
 //! Only files that a producer of ours wrote are merged, and only once there are enough for one commit. So each row is
 //! rewritten once, and not in each round.
+//!
+//! A snapshot has the files without an origin first, by their times, and then the producers' batches. Saved positions rely on
+//! that rule. So compaction takes the batches in the order of their commits, leaves none out, and gives the results rising
+//! times. A batch that can't be merged is added again as it is, with such a time and without its origin.
 
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 
 use super::age::youngest_ms;
 use super::change::Change;
+use super::commit_order;
 use crate::blocking::offload;
 use crate::data::columns::{Layout, RowLayout};
 use crate::data::parquet_file::{self, Encoded, Opened};
 use crate::error::CoreError;
-use crate::log::entry::{LiveFile, commit_of_compaction};
+use crate::log::data_files::{name, read_stats};
+use crate::log::entry::{CompactedFile, LiveFile, commit_of_compaction};
 use crate::log::lake::Lake;
 use crate::random;
+use crate::storage::MAX_SKEW_MS;
 use crate::table::access::Access;
 use crate::table::commit::Committer;
+use crate::table::key_forms::is_data_file;
 use crate::table::open::Opened as Table;
 use crate::table::reading::{has_rows, schema_for_reading};
 
@@ -41,81 +49,170 @@ pub(super) async fn compact(
             .map_err(|reason| Access::Maintain.refused(lake, reason))?,
         false => Layout::OURS,
     };
-    let mut small: Vec<_> =
-        files.iter().copied().filter(|file| file.origin.is_some() && file.size <= MAX_SMALL_BYTES).collect();
-    small.sort_by_key(|file| file.committed_ms);
-    let (mut compacted, mut group, mut bytes) = (0, Vec::new(), 0);
-    for file in small {
-        group.push(file);
-        bytes += file.size;
-        if group.len() < files_at_once && bytes + MAX_SMALL_BYTES <= MAX_BYTES {
-            continue;
-        }
-        // In the order of each producer's messages, and not by time: the commit times of a producer's files may come from
-        // the clocks of different hosts.
-        group.sort_by_key(|file: &&LiveFile| file.origin.map(|origin| (origin.by, origin.first_seq)));
-        compacted += replace(lake, committer, &layout, &group).await?;
-        (group, bytes) = (Vec::new(), 0);
-    }
-    Ok(compacted)
-}
-
-/// Replaces those of these files that are intact with one, and returns how many they were.
-async fn replace<'a>(
-    lake: &Lake,
-    committer: &mut Committer,
-    layout: &Layout,
-    files: &[&'a LiveFile],
-) -> Result<u64, CoreError> {
-    let reads: Vec<_> = files.iter().map(|file| open(lake, file, layout.clone())).collect();
-    let mut reads: Vec<_> = stream::iter(reads).buffered(GETS_AT_ONCE).collect().await;
-    // A store may refuse one rotten file for ever. If it refuses all, the fault isn't theirs.
-    if reads.iter().all(Result::is_err) {
-        reads.pop().transpose()?;
-    }
-    let intact = |(file, read): (&&'a LiveFile, Result<Result<Opened, String>, CoreError>)| {
-        let opened = read.unwrap_or_else(|error| Err(error.to_string())).inspect_err(|problem| {
-            tracing::warn!(
-                "{} is not compacted: {problem}",
-                lake.describe_key(&lake.prefix().join(&file.path))
-            );
-        });
-        Some((*file, opened.ok()?))
-    };
-    let (files, opened): (Vec<_>, Vec<_>) = files.iter().zip(reads).filter_map(intact).unzip();
-    if files.is_empty() {
+    let batches: Vec<_> = files.iter().copied().filter(|file| file.origin.is_some()).collect();
+    // Sorting takes requests.
+    if groups(&batches, files_at_once).is_empty() {
         return Ok(0);
     }
-    let bytes: u64 = files.iter().map(|file| file.size).sum();
-    let columns = lake.stats_columns();
-    let Encoded { body, stats } = match offload(bytes as usize, move || parquet_file::merge(opened, &columns))
-        .await?
-    {
-        Ok(merged) => merged,
+    let batches = commit_order::sort(lake, table.version, batches).await?;
+    let compacted = files.iter().filter(|file| file.origin.is_none() && is_data_file(&file.path));
+    let latest_ms = compacted.map(|file| file.committed_ms).max().unwrap_or(0);
+    let (mut compaction, mut merged) = (Compaction { lake, committer, layout, latest_ms }, 0);
+    for group in groups(&batches, files_at_once) {
+        merged += compaction.replace(group).await?;
+    }
+    Ok(merged)
+}
+
+fn is_small(file: &LiveFile) -> bool {
+    file.size <= MAX_SMALL_BYTES
+}
+
+/// The batches of each commit. The last batches are left over until enough of them are small.
+fn groups<'a>(batches: &'a [&'a LiveFile], files_at_once: usize) -> Vec<&'a [&'a LiveFile]> {
+    let (mut groups, mut ready, mut first) = (Vec::new(), 0, 0);
+    let (mut small, mut small_bytes, mut large) = (0, 0, 0);
+    for (last, file) in batches.iter().enumerate() {
+        match is_small(file) {
+            true => (small, small_bytes) = (small + 1, small_bytes + file.size),
+            false => large += 1,
+        }
+        let has_enough = small >= files_at_once || small_bytes + MAX_SMALL_BYTES > MAX_BYTES;
+        if has_enough || large >= files_at_once {
+            groups.push(&batches[first..=last]);
+            (first, large) = (last + 1, 0);
+        }
+        if has_enough {
+            (ready, small, small_bytes) = (groups.len(), 0, 0);
+        }
+    }
+    groups.truncate(ready);
+    groups
+}
+
+struct Compaction<'a> {
+    lake: &'a Lake,
+    committer: &'a mut Committer,
+    layout: Layout,
+    /// The time of the last compacted file, in Unix milliseconds.
+    latest_ms: i64,
+}
+
+/// What a look at a batch has shown.
+enum Fetched {
+    Intact(Box<Opened>),
+    /// With its statistics.
+    Large(Option<String>),
+    Damaged(String),
+    Refused(CoreError),
+}
+
+impl Compaction<'_> {
+    /// Merges each run of small, intact batches, all in one commit. Returns how many batches were merged.
+    async fn replace(&mut self, batches: &[&LiveFile]) -> Result<u64, CoreError> {
+        let lake = self.lake;
+        let fetches: Vec<_> = batches.iter().map(|file| fetch(lake, file, &self.layout)).collect();
+        let fetched: Vec<_> = stream::iter(fetches).buffered(GETS_AT_ONCE).collect().await;
+        // A store may refuse one rotten file for ever. If it refuses all, the fault isn't theirs.
+        if let [Fetched::Refused(error), ..] = &fetched[..]
+            && fetched.iter().all(|one| matches!(one, Fetched::Refused(_)))
+        {
+            return Err(error.clone());
+        }
+        let youngest_ms = youngest_fetched_ms(lake, batches, &fetched).await?;
+        let (mut added, mut removed, mut run) = (Vec::new(), Vec::new(), Vec::new());
+        for (&file, fetched) in batches.iter().zip(fetched) {
+            let stats = match fetched {
+                Fetched::Intact(opened) => {
+                    run.push((file, *opened));
+                    continue;
+                }
+                Fetched::Large(stats) => stats,
+                Fetched::Damaged(problem) => {
+                    warn_unmerged(lake, file, &problem);
+                    None
+                }
+                Fetched::Refused(error) => {
+                    warn_unmerged(lake, file, &error.to_string());
+                    None
+                }
+            };
+            added.extend(merge(lake, std::mem::take(&mut run), &mut removed).await?);
+            added.push(unchanged(file, stats));
+        }
+        added.extend(merge(lake, run, &mut removed).await?);
+        let (commit_id, first_ms) = (random::id(), youngest_ms.max(self.latest_ms + 1));
+        let entry =
+            Bytes::from(commit_of_compaction(commit_id, lake.store().now_ms(), &removed, &added, first_ms));
+        self.committer.commit_proposal(&mut Change { lake, commit_id, entry }).await?;
+        self.latest_ms = first_ms + added.len() as i64 - 1;
+        Ok(removed.len() as u64)
+    }
+}
+
+/// Like [`youngest_ms`], without asking again for a file that the store refuses.
+async fn youngest_fetched_ms(
+    lake: &Lake,
+    batches: &[&LiveFile],
+    fetched: &[Fetched],
+) -> Result<i64, CoreError> {
+    let (mut served, mut refused_ms) = (Vec::new(), 0);
+    for (&file, fetched) in batches.iter().zip(fetched) {
+        match fetched {
+            Fetched::Refused(_) => refused_ms = (file.committed_ms + MAX_SKEW_MS).max(refused_ms),
+            _ => served.push(file),
+        }
+    }
+    Ok(youngest_ms(lake, &served).await?.max(refused_ms))
+}
+
+/// Returns what takes the place of a run of batches. If that is a new file, the batches are appended to `removed`.
+async fn merge<'a>(
+    lake: &Lake,
+    run: Vec<(&'a LiveFile, Opened)>,
+    removed: &mut Vec<&'a LiveFile>,
+) -> Result<Vec<CompactedFile>, CoreError> {
+    if run.is_empty() {
+        return Ok(Vec::new());
+    }
+    let (files, opened): (Vec<_>, Vec<_>) = run.into_iter().unzip();
+    let (bytes, columns) = (files.iter().map(|file| file.size as usize).sum(), lake.stats_columns());
+    match offload(bytes, move || parquet_file::merge(opened, &columns)).await? {
+        Ok(Encoded { body, stats }) => {
+            let (path, size) = (name(random::id()), body.len() as u64);
+            lake.write_file(&path, body).await?;
+            removed.extend(&files);
+            Ok(vec![CompactedFile { path, size, rows: files.into_iter().map(rows).sum(), stats }])
+        }
         Err(problem) => {
             tracing::warn!("{} data files of {} stay as they are: {problem}", files.len(), lake.describe());
-            return Ok(0);
+            Ok(files.into_iter().map(|file| unchanged(file, None)).collect())
         }
-    };
-    let merged = LiveFile {
-        path: format!("part-{}.parquet", random::id()),
-        size: body.len() as u64,
-        committed_ms: youngest_ms(lake, &files).await?,
-        origin: None,
-    };
-    lake.write_file(&merged.path, body).await?;
-    let rows = files.iter().filter_map(|file| file.origin).map(|origin| origin.rows).sum();
-    let commit_id = random::id();
-    let entry = Bytes::from(commit_of_compaction(
-        commit_id,
-        lake.store().now_ms(),
-        &files,
-        &merged,
-        rows,
-        stats.as_deref(),
-    ));
-    committer.commit_proposal(&mut Change { lake, commit_id, entry }).await?;
-    Ok(files.len() as u64)
+    }
+}
+
+fn unchanged(batch: &LiveFile, stats: Option<String>) -> CompactedFile {
+    CompactedFile { path: batch.path.clone(), size: batch.size, rows: rows(batch), stats }
+}
+
+fn rows(batch: &LiveFile) -> u64 {
+    batch.origin.map_or(0, |origin| origin.rows)
+}
+
+fn warn_unmerged(lake: &Lake, file: &LiveFile, problem: &str) {
+    tracing::warn!("{} is not compacted: {problem}", lake.describe_key(&lake.prefix().join(&file.path)));
+}
+
+async fn fetch(lake: &Lake, file: &LiveFile, layout: &Layout) -> Fetched {
+    if !is_small(file) {
+        let stats = if layout.rows.is_some() { read_stats(lake, &file.path, file.size).await } else { None };
+        return Fetched::Large(stats.and_then(|stats| lake.stats_columns().restrict(&stats)));
+    }
+    match open(lake, file, layout.clone()).await {
+        Ok(Ok(opened)) => Fetched::Intact(Box::new(opened)),
+        Ok(Err(problem)) => Fetched::Damaged(problem),
+        Err(error) => Fetched::Refused(error),
+    }
 }
 
 /// Fetches a file. The inner error says that it is missing or damaged: in the merged file, its damage would have a valid

@@ -11,6 +11,7 @@
 mod age;
 mod append_only;
 mod change;
+mod commit_order;
 mod compaction;
 mod log_cleanup;
 mod table_files;

@@ -129,8 +129,10 @@ impl Ledger {
                     let before = self.committed.insert(number, version);
                     self.require(before.is_none(), || format!("message {number} is committed twice"));
                 }
-                self.live.insert(key.clone(), is_new);
-                self.added.insert(key, version);
+                // A compaction adds a file again that it cannot merge. No consumer fetches it for that entry.
+                if self.live.insert(key.clone(), is_new).is_none() {
+                    self.added.insert(key, version);
+                }
             } else if let Some((key, expires)) = file("remove") {
                 self.removed.extend(messages(&key).filter(|_| expires).unwrap_or_default());
                 // A compacted file is younger than its messages.

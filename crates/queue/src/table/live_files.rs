@@ -26,6 +26,7 @@ use crate::log::lake::Lake;
 use crate::storage::RequestFailed;
 
 /// The files of a version, the oldest first. Subscriptions save indexes into this list, so its order must never change.
+/// Compaction dates its files so that this order is that of the commits.
 pub(crate) async fn live_files(lake: &Lake, version: u64) -> Result<Vec<Add>, CoreError> {
     Ok(timed_live_files(lake, version).await?.into_iter().map(|(_, add)| add).collect())
 }

@@ -5,12 +5,10 @@ use std::time::Duration;
 use futures::{StreamExt, stream};
 use tokio::time::timeout;
 
-use crate::data::parquet_file::statistics_in;
+use crate::log::data_files::read_stats;
 use crate::log::entry::StoredFile;
 use crate::log::lake::Lake;
 
-/// How much of a file is read. It holds the footer of some hundreds of columns.
-const END_BYTES: u64 = 64 << 10;
 const GETS_AT_ONCE: usize = 64;
 /// How long a commit waits for them.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -22,6 +20,5 @@ pub(super) async fn fetch(lake: &Lake, files: &mut [StoredFile]) {
 }
 
 async fn fetch_one(lake: &Lake, file: &mut StoredFile) {
-    let end = lake.read_end_of_file(&lake.prefix().join(&file.path), file.size, END_BYTES).await;
-    file.stats = end.ok().flatten().and_then(|end| statistics_in(&end));
+    file.stats = read_stats(lake, &file.path, file.size).await;
 }

@@ -1,5 +1,7 @@
 //! What producers and rounds of retention leave in a table.
 
+use std::collections::HashMap;
+
 use serde_json::json;
 
 use super::*;
@@ -101,5 +103,103 @@ fn a_producer_compacts_long_before_anything_expires() {
         producer.send(r#"{"id":0}"#).await.unwrap().await.unwrap();
         assert_eq!(maintain(&lake, &compacting(2)).await.unwrap().compacted_files, 2);
         assert_eq!(last_checkpoint(&lake).await.unwrap(), Some(latest + 1), "not that of the compaction");
+    });
+}
+
+/// Deletes the data files that have left the table, as another client's VACUUM does.
+async fn vacuum(bucket: &Mutex<Bucket>, lake: &Lake) {
+    let live = live_files(lake, open(lake).await.unwrap().version).await.unwrap();
+    let is_kept = |key: &str| key.starts_with("t/_") || live.iter().any(|file| key.ends_with(&file.path));
+    bucket.lock().objects.retain(|key, _| is_kept(key));
+}
+
+/// The files of a version in the order in which release 0.1.4 counts them. This must not follow changes of the product.
+async fn released_snapshot(lake: &Lake, version: u64) -> Vec<String> {
+    let (mut files, mut latest_ms) = (Vec::<(bool, i64, Option<u64>, String)>::new(), HashMap::new());
+    for version in 0..=version {
+        let [adds, removes] = [actions(lake, version, "add").await, actions(lake, version, "remove").await];
+        files.retain(|file| adds.iter().chain(&removes).all(|action| action["path"] != *file.3));
+        for add in adds {
+            let first_seq = add["tags"]["s3mq.firstSeq"].as_str().map(|seq| seq.parse().unwrap());
+            let mut ms = add["modificationTime"].as_i64().unwrap();
+            if let Some(epoch) = add["tags"]["s3mq.epoch"].as_str() {
+                ms = *latest_ms
+                    .entry(epoch.to_owned())
+                    .and_modify(|latest| *latest = ms.max(*latest))
+                    .or_insert(ms);
+            }
+            files.push((first_seq.is_some(), ms, first_seq, add["path"].as_str().unwrap().to_owned()));
+        }
+    }
+    files.sort();
+    files.into_iter().map(|file| file.3).collect()
+}
+
+/// A saved position counts files. So each release resumes the other's snapshots if both have the same list.
+async fn assert_snapshot_is_as_released(lake: &Lake) {
+    let version = open(lake).await.unwrap().version;
+    let paths: Vec<_> = live_files(lake, version).await.unwrap().into_iter().map(|file| file.path).collect();
+    assert_eq!(paths, released_snapshot(lake, version).await);
+}
+
+#[test]
+fn a_snapshot_of_compacted_files_has_the_order_of_the_commits() {
+    for seed in seeds(0..6) {
+        let history = async |world: &mut World| {
+            // Producers overlap and follow each other. Their clocks disagree, and some commit as a group.
+            for _round in 0..2 {
+                for _ in 0..4 {
+                    world.produce_batches(Frozen::No, 3, SECOND).await;
+                    sleep(world.random.random_range(0..4) * SECOND).await;
+                }
+                sleep(10 * SECOND).await;
+                assert_snapshot_is_as_released(&world.lake).await;
+                assert_eq!(maintain(&world.lake, &compacting(4)).await.unwrap().compacted_files, 12);
+                assert_snapshot_is_as_released(&world.lake).await;
+            }
+            vacuum(&world.bucket, &world.lake).await;
+            let consumer = Queue::from_checked(world.lake.clone()).consumer().start(StartAt::Earliest);
+            let mut consumer = consumer.open().await.unwrap();
+            let order = world.bucket.lock().ledger.order.clone();
+            assert_eq!(order.len(), 72);
+            for number in order {
+                let message = consumer.receive().await.unwrap();
+                assert!(message.position().is_in_snapshot());
+                assert_eq!(str::from_utf8(message.data()).unwrap(), ledger::message(number), "seed {seed}");
+            }
+            world.bucket.lock().ledger.forget_table();
+        };
+        simulate(seed, history).unwrap_or_else(|problem| panic!("{problem}"));
+    }
+}
+
+#[test]
+fn files_that_are_large_or_unreadable_keep_their_place_among_the_merged_ones() {
+    determinism::run(0, async {
+        let bucket = Arc::default();
+        let (_connection, lake) = table(&bucket).await;
+        let queue = Queue::from_checked(lake.clone());
+        let producer = queue.producer().schema(ids_and_mails()).open().await.unwrap();
+        for id in 0..8 {
+            let mail = "a".repeat(if id == 2 { 4 << 20 } else { 1 });
+            producer.send(format!(r#"{{"id":{id},"mail":"{mail}"}}"#)).await.unwrap().await.unwrap();
+        }
+        let before = live_files(&lake, 8).await.unwrap();
+        choose_stats_columns(&lake, "id").await;
+        bucket.lock().denied = Some(before[4].path.clone().leak());
+        assert_eq!(maintain(&lake, &compacting(6)).await.unwrap().compacted_files, 5);
+        bucket.lock().denied = None;
+        let from = |id| json!({ "id": id });
+        assert_eq!(latest_bounds(&lake).await, [from(0), from(2), from(3), Value::Null, from(5)]);
+        assert_eq!(live_files(&lake, 10).await.unwrap()[1].path, before[2].path, "it isn't copied");
+        assert_eq!(live_files(&lake, 8).await.unwrap(), before, "a snapshot that was begun stays as it is");
+        assert_snapshot_is_as_released(&lake).await;
+        vacuum(&bucket, &lake).await;
+        let mut consumer = queue.consumer().start(StartAt::Earliest).open().await.unwrap();
+        for id in 0..8 {
+            let rows = consumer.receive_batch(1).await.unwrap().rows().unwrap();
+            assert_eq!(s3mq_rows::Value::from_array(rows.column(0), 0), s3mq_rows::Value::Integer(id));
+        }
+        assert!(consumer.receive_timeout(SECOND).await.unwrap().is_none());
     });
 }

@@ -229,7 +229,7 @@ async fn files_that_retention_compacted_and_another_client_vacuumed_come_from_a_
         store.store.objects().delete(file).await.unwrap();
     }
     let mut consumer = Consumer::open(&lake, options()).await.unwrap();
-    for messages in [2, 1] {
+    for messages in [1, 2] {
         let received = next(&mut consumer).await.unwrap();
         assert!(matches!(&received, Received::Batch(batch) if batch.len() == messages));
     }
