@@ -18,6 +18,7 @@ mod table_files;
 mod unacknowledged;
 mod vacuum;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -27,12 +28,15 @@ use self::append_only::open_for_removal;
 use self::change::expire;
 use self::compaction::compact;
 use self::table_files::TableFiles;
+use self::vacuum::StoredFiles;
 use crate::error::CoreError;
 use crate::lease::Lease;
 use crate::log::lake::Lake;
 use crate::storage::Requests;
 use crate::table::access::Access;
-use crate::table::checkpoint::{CheckpointOptions, last_checkpoint, make_checkpoint};
+use crate::table::checkpoint::{
+    CheckpointOptions, last_checkpoint, make_checkpoint, make_checkpoint_without,
+};
 use crate::table::commit::Committer;
 use crate::table::key_forms::MAINTAINER;
 use crate::table::open::{Opened, open};
@@ -134,7 +138,11 @@ async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, Co
     let entries = opened.version.saturating_sub(last_checkpoint(lake).await?.unwrap_or(0));
     let requests_at_once = (entries / ENTRIES_A_CONNECTION).clamp(1, MAX_CONNECTIONS) as usize;
     let making = CheckpointOptions { requests_at_once, ..CheckpointOptions::default() };
-    let (mut checkpoints, made) = make_checkpoint(lake, opened.version, making.clone()).await;
+    let stored = Arc::new(StoredFiles::list(lake, options.deleted_file_retention).await?);
+    let listed = stored.clone();
+    let is_deleted = Box::new(move |path: &str, removed_ms| listed.is_deleted(path, removed_ms));
+    let (mut checkpoints, made) =
+        make_checkpoint_without(lake, opened.version, making.clone(), is_deleted).await;
     made?;
     let files = TableFiles::read(lake, opened.version).await?;
 
@@ -153,7 +161,7 @@ async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, Co
     let named_files = (files.live.len() + files.removed.len()) as u64;
     let is_worth_a_checkpoint = compacted_files > named_files / 20;
     let (deleted_log_files, deleted_data_files) =
-        delete_old(lake, files, now_ms, expires_ms, options).await?;
+        delete_old(lake, files, &stored, now_ms, expires_ms).await?;
     if is_worth_a_checkpoint {
         let (checkpoint, made) = make_checkpoint(lake, committer.tip(), making).await;
         made?;
@@ -186,16 +194,13 @@ async fn expires_ms(
 async fn delete_old(
     lake: &Lake,
     files: TableFiles,
+    stored: &StoredFiles,
     known_ms: i64,
     expires_ms: i64,
-    options: &RetentionOptions,
 ) -> Result<(u64, u64), CoreError> {
     let (of_log, oldest_ms) = log_cleanup::clean(lake, expires_ms).await?;
     let Some(oldest_ms) = oldest_ms else { return Ok((of_log, 0)) };
-    Ok((
-        of_log,
-        vacuum::delete_unused(lake, files, oldest_ms.min(known_ms), options.deleted_file_retention).await?,
-    ))
+    Ok((of_log, stored.delete_unused(lake, files, oldest_ms.min(known_ms)).await?))
 }
 
 /// Does what a round can do on a full store, from the last checkpoint. Returns the error that says so.
@@ -205,8 +210,9 @@ async fn make_room(lake: &Lake, table: &Opened, options: &RetentionOptions) -> R
     if let Some(&version) = lake.list_checkpoints(None).await?.last()
         && let Some(known_ms) = lake.written_ms(&lake.entry_key(version)).await?
     {
+        let stored = StoredFiles::list(lake, options.deleted_file_retention).await?;
         deleted =
-            delete_old(lake, TableFiles::read(lake, version).await?, known_ms, expires_ms, options).await?;
+            delete_old(lake, TableFiles::read(lake, version).await?, &stored, known_ms, expires_ms).await?;
     }
     let problem = format!(
         "the store is full, and expiring messages takes a commit; {} unused objects were deleted; run it again once there \

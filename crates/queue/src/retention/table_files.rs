@@ -21,7 +21,7 @@ pub(super) struct TableFiles {
     /// The data files that the table has, the oldest first.
     pub live: Vec<LiveFile>,
     /// The paths of data files that left the table, and when, in Unix milliseconds. Checkpoints drop them after the table's
-    /// `delta.deletedFileRetentionDuration`.
+    /// `delta.deletedFileRetentionDuration`, or once we have deleted the file.
     pub removed: Vec<(String, i64)>,
 }
 

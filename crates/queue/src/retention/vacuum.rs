@@ -1,11 +1,10 @@
 //! Deletes data files that are no longer needed by the table, by a remaining log entry or by a reader of an earlier
 //! version. That includes files of killed producers, which were never committed.
 
-use std::collections::HashSet;
-use std::hash::{BuildHasher, RandomState};
+use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
-use futures::{StreamExt, TryStreamExt, future};
+use futures::{StreamExt, TryStreamExt, future, stream};
 
 use super::table_files::TableFiles;
 use crate::error::CoreError;
@@ -13,34 +12,67 @@ use crate::log::lake::Lake;
 use crate::table::key_forms::is_data_file;
 use crate::table::objects::{delete_all, list};
 
-/// Deletes our data files that aren't in the table, didn't leave it within `grace`, and were stored more than `grace`
-/// before the log's oldest entry. That entry was written at `oldest_ms` of the store's clock. A file is stored before the
-/// entry that adds it is written, so no remaining entry adds one of these. Returns how many were deleted.
-pub(super) async fn delete_unused(
-    lake: &Lake,
-    files: TableFiles,
-    oldest_ms: i64,
-    grace: Duration,
-) -> Result<u64, CoreError> {
-    let grace_ms = grace.as_millis() as i64;
-    let removed_ms = lake.store().now_ms() - grace_ms;
-    let removed = files.removed.iter().filter(|(_, when_ms)| *when_ms >= removed_ms).map(|(path, _)| path);
-    let used = files.live.iter().map(|file| &file.path).chain(removed);
-    // Files are looked up by a hash of their name. Each name is unique, and has no characters that are encoded in the log.
-    let hashes = RandomState::new();
-    let hash = move |path: &str| hashes.hash_one(path.rsplit('/').next());
-    let used: HashSet<u64> = used.map(|path| hash(path)).collect();
-    drop(files);
-    let before_ms = oldest_ms - grace_ms;
-    // This offset skips the log, whose keys come before those of data files. The name of the data files' own directory
-    // wouldn't do: SeaweedFS leaves out a directory that the offset names.
-    let first = lake.prefix().join("_delta_log~");
-    let place = lake.clone();
-    let unused = list(lake, Some(&first)).try_filter_map(move |object| {
-        let key = place.relative(&object.location);
-        let is_old = object.last_modified.timestamp_millis() < before_ms;
-        let is_unused = is_old && is_data_file(&key) && !used.contains(&hash(&key));
-        future::ready(Ok(is_unused.then_some(object.location)))
-    });
-    delete_all(lake, unused.boxed()).await
+/// Our data files in the store, by one listing.
+#[derive(Debug)]
+pub(super) struct StoredFiles {
+    /// When each was stored, by its path within the table. Times are Unix milliseconds of the store's clock.
+    written_ms: HashMap<String, i64>,
+    listed_ms: i64,
+    grace_ms: i64,
+}
+
+impl StoredFiles {
+    /// `grace` is how long an unused file is kept.
+    pub(super) async fn list(lake: &Lake, grace: Duration) -> Result<Self, CoreError> {
+        let listed_ms = lake.store().now_ms();
+        // This offset skips the log, whose keys come before those of data files. The name of the data files' own directory
+        // wouldn't do: SeaweedFS leaves out a directory that the offset names.
+        let first = lake.prefix().join("_delta_log~");
+        let files = list(lake, Some(&first)).try_filter_map(|object| {
+            let path = lake.relative(&object.location);
+            future::ok(is_data_file(&path).then(|| (path, object.last_modified.timestamp_millis())))
+        });
+        let written_ms = files
+            .try_collect()
+            .await
+            .map_err(|error| lake.failed(format!("LIST of {}", lake.describe()), &error))?;
+        Ok(Self { written_ms, listed_ms, grace_ms: grace.as_millis() as i64 })
+    }
+
+    /// Whether a file of ours that left the table at `removed_ms` has been deleted. A listing may lack a key, so this is
+    /// never said during the grace, in which the file's `remove` is what protects it.
+    pub(super) fn is_deleted(&self, path: &str, removed_ms: i64) -> bool {
+        !self.is_in_grace(removed_ms) && is_data_file(path) && !self.written_ms.contains_key(path)
+    }
+
+    fn is_in_grace(&self, removed_ms: i64) -> bool {
+        removed_ms >= self.listed_ms - self.grace_ms
+    }
+
+    /// Deletes the files that aren't in the table, didn't leave it within the grace, and were stored more than the grace
+    /// before the log's oldest entry, which was written at `oldest_ms`. A file is stored before the entry that adds its
+    /// messages is written, so no remaining entry needs one of these. Returns how many were deleted.
+    pub(super) async fn delete_unused(
+        &self,
+        lake: &Lake,
+        files: TableFiles,
+        oldest_ms: i64,
+    ) -> Result<u64, CoreError> {
+        // The log may have a file's whole URI. Its name is unique, and has no characters that are encoded there.
+        fn name(path: &str) -> Option<&str> {
+            path.rsplit('/').next()
+        }
+        let mut unused: Vec<_> = {
+            let removed = files.removed.iter().filter(|(_, ms)| self.is_in_grace(*ms)).map(|(path, _)| path);
+            let used: HashSet<_> =
+                files.live.iter().map(|file| &file.path).chain(removed).map(|path| name(path)).collect();
+            let old = self.written_ms.iter().filter(|(_, ms)| **ms < oldest_ms - self.grace_ms);
+            old.filter(|(path, _)| !used.contains(&name(path)))
+                .map(|(path, _)| lake.prefix().join(path))
+                .collect()
+        };
+        // No request may depend on the order of a hash map.
+        unused.sort_unstable();
+        delete_all(lake, stream::iter(unused).map(Ok).boxed()).await
+    }
 }

@@ -2,10 +2,12 @@
 
 use std::collections::HashMap;
 
+use parquet::file::reader::{FileReader, SerializedFileReader};
 use serde_json::json;
 
 use super::*;
 use crate::log::entry::commit_of_metadata;
+use crate::log::file_names::checkpoint_name;
 use crate::retention::{RetentionOptions, maintain};
 use crate::table::checkpoint::last_checkpoint;
 use crate::table::live_files::live_files;
@@ -201,5 +203,66 @@ fn files_that_are_large_or_unreadable_keep_their_place_among_the_merged_ones() {
             assert_eq!(s3mq_rows::Value::from_array(rows.column(0), 0), s3mq_rows::Value::Integer(id));
         }
         assert!(consumer.receive_timeout(SECOND).await.unwrap().is_none());
+    });
+}
+
+/// The number of actions in the last checkpoint, and its bytes.
+fn checkpoint_size(bucket: &Mutex<Bucket>) -> (i64, usize) {
+    let read = |name: &str| bucket.lock().objects[&format!("t/_delta_log/{name}")].body.clone();
+    let hint: Value = serde_json::from_slice(&read("_last_checkpoint")).unwrap();
+    let file = read(&checkpoint_name(hint["version"].as_u64().unwrap()));
+    let actions = SerializedFileReader::new(file.clone()).unwrap().metadata().file_metadata().num_rows();
+    assert_eq!((&hint["size"], &hint["sizeInBytes"]), (&json!(actions), &json!(file.len())));
+    (actions, file.len())
+}
+
+async fn commit_batches(producer: &mut Producer, batches: usize) {
+    for _ in 0..batches {
+        producer.append(Batch::from_iter(["x"])).await.unwrap();
+        sleep(SECOND / 10).await;
+    }
+}
+
+/// With `--nocapture`, this prints the figures of docs/retention.md.
+#[test]
+fn a_queue_of_a_week_is_as_cheap_as_one_of_two_days() {
+    determinism::run(0, async {
+        let bucket = Arc::default();
+        let (_connection, lake) = table(&bucket).await;
+        let options = RetentionOptions { retention: 30 * SECOND, compact: false, ..compacting(1_000) };
+        let mut producer = Producer::open(&lake, ProducerOptions::default()).await.unwrap();
+        let mut days = Vec::new();
+        for round in 1..=7 * 4 {
+            commit_batches(&mut producer, 20).await;
+            advance(6 * 3_600 * SECOND).await;
+            let requests = maintain(&lake, &options).await.unwrap().requests.total();
+            let (actions, bytes) = checkpoint_size(&bucket);
+            if round % 4 == 0 {
+                println!("day {}: {actions} actions, {bytes} bytes, {requests} requests", round / 4);
+                days.push(actions);
+            }
+        }
+        // The protocol, the metadata, the producer's transaction, its latest files, and those that the four rounds of a day removed.
+        assert_eq!(days[1..], [3 + 20 + 4 * 20; 6]);
+    });
+}
+
+#[test]
+fn a_checkpoint_names_a_removed_file_that_is_stored_or_may_only_be_unlisted() {
+    determinism::run(0, async {
+        let bucket = Arc::<Mutex<Bucket>>::default();
+        let (_connection, lake) = table(&bucket).await;
+        let options = RetentionOptions { retention: 30 * 86_400 * SECOND, ..compacting(5) };
+        let mut producer = Producer::open(&lake, ProducerOptions::default()).await.unwrap();
+        commit_batches(&mut producer, 5).await;
+        assert_eq!(maintain(&lake, &options).await.unwrap().compacted_files, 5);
+        // After two days, the log still needs the merged files.
+        for (live, hours, wrong_listings) in [(2, 1, 1), (3, 48, 0)] {
+            advance(hours * 3_600 * SECOND).await;
+            commit_batches(&mut producer, 1).await;
+            bucket.lock().unlisted = ("part-", wrong_listings);
+            maintain(&lake, &options).await.unwrap();
+            assert_eq!(checkpoint_size(&bucket).0, 3 + live + 5);
+        }
     });
 }

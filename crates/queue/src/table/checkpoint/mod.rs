@@ -5,6 +5,7 @@
 //! is interrupted at any moment is harmless.
 
 mod data_files;
+mod deleted_files;
 mod recent_entries;
 mod write;
 
@@ -18,7 +19,7 @@ use crate::storage::Requests;
 use crate::table::open::LAST_CHECKPOINT;
 
 pub(crate) use recent_entries::RecentEntries;
-pub(crate) use write::make_checkpoint;
+pub(crate) use write::{make_checkpoint, make_checkpoint_without};
 
 /// The result of making a checkpoint: the requests that were sent, and the error if it failed.
 pub(crate) type CheckpointAnswer = (Requests, Result<(), CoreError>);

@@ -2,18 +2,21 @@
 
 use std::error::Error;
 use std::iter;
+use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 
 use delta_kernel::checkpoint::LastCheckpointHintStats;
 use delta_kernel::{Engine, SnapshotRef};
 use futures::{StreamExt, stream};
 use object_store::ObjectMeta;
+use serde_json::json;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_blocking;
 
 use super::data_files::{Base, EntriesRead};
-use super::{CheckpointAnswer, CheckpointOptions};
+use super::deleted_files::{IsDeleted, leave_out};
+use super::{CheckpointAnswer, CheckpointOptions, last_checkpoint};
 use crate::error::CoreError;
 use crate::log::file_names::checkpoint_name;
 use crate::log::kernel::engine;
@@ -32,10 +35,20 @@ pub(crate) async fn make_checkpoint(
     version: u64,
     options: CheckpointOptions,
 ) -> CheckpointAnswer {
+    make_checkpoint_without(lake, version, options, Box::new(|_, _| false)).await
+}
+
+/// Makes a checkpoint that leaves out the removed files that are deleted. An existing checkpoint stays as it is.
+pub(crate) async fn make_checkpoint_without(
+    lake: &Lake,
+    version: u64,
+    options: CheckpointOptions,
+    is_deleted: IsDeleted,
+) -> CheckpointAnswer {
     let (done, answer) = oneshot::channel();
     let place = lake.clone();
     let thread = std::thread::Builder::new().name("checkpoint".to_owned());
-    match thread.spawn(move || on_this_thread(&place, version, options, done)) {
+    match thread.spawn(move || on_this_thread(&place, version, options, is_deleted, done)) {
         #[cfg(test)]
         Ok(thread) if crate::simulation::is_running() => {
             thread.join().map(|()| answer).unwrap().await.unwrap()
@@ -53,6 +66,7 @@ fn on_this_thread(
     lake: &Lake,
     version: u64,
     options: CheckpointOptions,
+    is_deleted: IsDeleted,
     done: oneshot::Sender<CheckpointAnswer>,
 ) {
     let is_beside_commits = options.requests_at_once <= 1;
@@ -80,7 +94,7 @@ fn on_this_thread(
             let store = store.map_err(|error| failed(error.to_string()))?;
             let made = match Lake::new(&store, lake.prefix().clone()) {
                 Ok(own) => store
-                    .unless_full(write(own, reads, entries, version, options, call))
+                    .unless_full(write(own, reads, entries, version, options, is_deleted, call))
                     .await
                     .unwrap_or_else(|| {
                         lake.store().note_full();
@@ -104,6 +118,7 @@ async fn write(
     entries: Arc<EntriesRead>,
     version: u64,
     options: CheckpointOptions,
+    is_deleted: IsDeleted,
     call: mpsc::Sender<()>,
 ) -> Result<(), CoreError> {
     // The table may have been replaced since these entries were noted. Then its first entry differs too, and none is used.
@@ -118,7 +133,7 @@ async fn write(
     let what = || format!("the checkpoint of version {version} of {}", lake.describe());
     let place = lake.clone();
     let written = spawn_blocking(move || {
-        let written = write_with_kernel(&place, &entries, version, options);
+        let written = write_with_kernel(&place, &entries, version, options, is_deleted);
         drop(call);
         written
     });
@@ -159,6 +174,7 @@ fn write_with_kernel(
     entries: &Arc<EntriesRead>,
     version: u64,
     options: CheckpointOptions,
+    is_deleted: IsDeleted,
 ) -> Result<(), AnyError> {
     let snapshot = snapshot(lake, Some(version))?;
     let (protocol, metadata) = protocol_and_metadata(&snapshot)?;
@@ -167,7 +183,7 @@ fn write_with_kernel(
     if snapshot.log_segment().checkpoint_version == Some(version) {
         return Ok(());
     }
-    write_counted(lake, &engine(lake), snapshot, entries)
+    write_counted(lake, &engine(lake), snapshot, entries, is_deleted)
 }
 
 /// Writes the checkpoint of a snapshot, unless it would have more or fewer data files than the table.
@@ -176,6 +192,7 @@ fn write_counted(
     engine: &dyn Engine,
     snapshot: SnapshotRef,
     entries: &Arc<EntriesRead>,
+    is_deleted: IsDeleted,
 ) -> Result<(), AnyError> {
     let version = snapshot.version();
     let base = Handle::current().block_on(Base::read(entries, lake, snapshot.log_segment()))?;
@@ -195,8 +212,14 @@ fn write_counted(
             Some(Err(delta_kernel::Error::generic(detail)))
         }
     };
+    let actions = Arc::new(AtomicI64::new(0));
+    let written = actions.clone();
+    let batches = data.map(move |batch| {
+        let batch = leave_out(batch?.apply_selection_vector()?, &is_deleted)?;
+        written.fetch_add(batch.len() as i64, Relaxed);
+        Ok(batch)
+    });
     // The counts are compared after all entries were read and before the file is finished: if they differ, no file appears.
-    let batches = data.map(|batch| batch.and_then(|batch| batch.apply_selection_vector()));
     let batches = Box::new(batches.chain(iter::once_with(compare).flatten()));
     let path = writer.checkpoint_path()?;
     if let Err(error) = engine.parquet_handler().write_parquet_file(path.clone(), batches) {
@@ -206,8 +229,21 @@ fn write_counted(
     let size_bytes = engine.storage_handler().head(&path)?.size;
     let counted = Arc::into_inner(counted)
         .ok_or_else(|| delta_kernel::Error::generic("the checkpoint's data is still being read"))?;
-    let stats = LastCheckpointHintStats::from_reconciliation_state(counted, size_bytes, 0)?;
-    Ok(writer.finalize(engine, &stats)?)
+    let actions = actions.load(Relaxed);
+    if actions == counted.actions_count() {
+        let stats = LastCheckpointHintStats::from_reconciliation_state(counted, size_bytes, 0)?;
+        return Ok(writer.finalize(engine, &stats)?);
+    }
+    // The kernel's `_last_checkpoint` would count the actions that were left out.
+    let files = counted.add_actions_count();
+    let hint =
+        json!({ "version": version, "size": actions, "sizeInBytes": size_bytes, "numOfAddFiles": files });
+    Handle::current().block_on(async {
+        if last_checkpoint(lake).await? <= Some(version) {
+            lake.write_file(&format!("_delta_log/{LAST_CHECKPOINT}"), hint.to_string().into()).await?;
+        }
+        Ok(())
+    })
 }
 
 /// Why the checkpoint failed, if `version` doesn't exist. The kernel's own error doesn't make that clear.

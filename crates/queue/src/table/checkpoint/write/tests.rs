@@ -141,7 +141,7 @@ async fn a_checkpoint_that_would_lack_files_does_not_appear() {
     let place = Lake::new(&store, lake.prefix().clone()).unwrap();
     let refused = spawn_blocking(move || {
         let (engine, snapshot) = (place.log().engine(None), snapshot(&place, Some(14)).unwrap());
-        write_counted(&place, engine.as_ref(), snapshot, &entries)
+        write_counted(&place, engine.as_ref(), snapshot, &entries, Box::new(|_, _| false))
     });
     let error = refused.await.unwrap().unwrap_err().downcast::<CoreError>().unwrap();
     assert!(error.to_string().contains("4 of the table's 14 data files; nothing was written"), "{error}");
