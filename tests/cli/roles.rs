@@ -322,10 +322,7 @@ fn an_end_while_another_producer_sends_is_no_success() {
         producer.signal(Signal::TERM);
         producer.finish().exits(130).event("produced")["committed"].as_u64().unwrap()
     };
-    // It has three seconds to end, in which it must not lose each race.
-    long.signal(Signal::STOP);
     let sent = end(short);
-    long.signal(Signal::CONT);
     // A producer counts as sending for ten of these intervals.
     let consumer = "consumer --lake-path two --autocommit-duration-ms 10000";
     let ended = store.s3mq(consumer).arg("--output-path=rows.csv").run();

@@ -317,6 +317,7 @@ impl Commits {
         if let Some(group) = &mut self.group {
             return group.commit(&mut self.committer, files).await;
         }
+        self.committer.give_way().await;
         let mut append = Append { commit_id: random::id(), sent_us: anchor.now_us(), files };
         Ok(CommittedBy::Us(self.committer.commit_proposal(&mut append).await?, append.commit_id))
     }

@@ -5,6 +5,7 @@
 
 mod late;
 mod stray;
+mod turns;
 
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use self::late::LONG_PAUSE;
+use self::turns::Turns;
 use super::access::Access;
 use super::checkpoint::RecentEntries;
 use super::identity::{IdentityCheck, check_entry, names_the_table};
@@ -115,6 +117,7 @@ pub(crate) struct Committer {
     pub(crate) lost_puts: u32,
     /// Collects the entries that are written and read, for the next checkpoint.
     recent: Option<RecentEntries>,
+    turns: Turns,
 }
 
 /// How long after the end of the log was seen the next version may be PUT without checking again. If the log was cleaned
@@ -155,6 +158,7 @@ impl Committer {
             passed: 0,
             lost_puts: 0,
             recent: None,
+            turns: Turns::new(),
         }
     }
 
@@ -281,6 +285,7 @@ impl Committer {
         }
         let committed = self.confirm_commit(start, retries).await?;
         self.own = entry;
+        self.turns.committed(start);
         Ok(committed)
     }
 
@@ -303,6 +308,11 @@ impl Committer {
         self.others += OTHERS_GAIN * (passed - self.others);
         let conflicts = std::mem::take(&mut self.lost_puts);
         Ok(Committed { version, retries, conflicts, took_us: start.elapsed().as_micros() as i64 })
+    }
+
+    /// Pauses if its commits have left other producers no chance for a while.
+    pub(crate) async fn give_way(&mut self) {
+        self.turns.give_way().await;
     }
 
     /// Fails if the table is gone or replaced.
@@ -405,6 +415,7 @@ impl Committer {
         self.next = version + 1;
         self.saw_entry(asked);
         self.passed += 1;
+        self.turns.passed(&entry);
         proposal.passed(version, &entry).map(|()| None)
     }
 

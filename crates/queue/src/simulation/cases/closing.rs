@@ -1,4 +1,4 @@
-//! A subscription that fails ends in time, and saves what was acknowledged.
+//! A subscription that fails ends in time, and saves what was acknowledged. A producer ends in time beside a busy one.
 
 use super::*;
 
@@ -158,4 +158,40 @@ fn short_timeouts_do_not_keep_suspected_messages_back() {
         }
         world.bucket.lock().ledger.forget_table();
     });
+}
+
+/// Starts a producer that commits without a break. Returns how many of its batches are committed.
+fn keep_busy(mut producer: Producer) -> tokio::sync::watch::Receiver<u64> {
+    let committed = producer.committed();
+    tokio::spawn(async move {
+        while producer.append(Batch::from_iter(["busy"])).await.is_ok() {
+            sleep(SECOND / 1_000).await;
+        }
+    });
+    committed
+}
+
+#[test]
+fn a_producer_closes_beside_one_that_commits_without_a_break() {
+    for group_commit in [None, Some(SECOND / 1_000)] {
+        determinism::run(0, async {
+            let (_connection, lake) = table(&Arc::default()).await;
+            let options =
+                ProducerOptions { checkpoint_interval: 0, group_commit, ..ProducerOptions::default() };
+            let mut closing = Producer::open(&lake, options.clone()).await.unwrap();
+            let busy = Producer::open(&lake, options).await.unwrap();
+            closing.append(Batch::from_iter(["first"])).await.unwrap();
+            sleep(SECOND / 10).await;
+            let mut committed = keep_busy(busy);
+            sleep(SECOND / 20).await;
+            closing.append(Batch::from_iter(["last"])).await.unwrap();
+            let closed = timeout(SECOND, closing.finish()).await;
+            assert_eq!(
+                closed.unwrap_or_else(|_| panic!("it lost every race: {group_commit:?}")).unwrap().messages,
+                2
+            );
+            committed.mark_unchanged();
+            committed.changed().await.unwrap();
+        });
+    }
 }

@@ -1,0 +1,97 @@
+//! Keeps a producer from winning every version. The winner of a version can PUT the next one at once, while a loser has to
+//! read the winner's entry first. So no way of retrying beats a producer that commits without a break: it has to pause.
+
+use std::collections::HashSet;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::MAX_PAUSE_AFTER_A_CONFLICT;
+use crate::log::entry::{Entry, ProducerEpoch};
+
+/// A turn lasts at least this long, and for this many commits without a break.
+const MIN_TURN: Duration = Duration::from_millis(500);
+const MIN_STREAK: u32 = 4;
+/// A loser needs about this many round trips to read the log to its end and commit.
+const ROUND_TRIPS_TO_COMMIT: u32 = 4;
+const MAX_PAUSE: Duration = Duration::from_secs(1);
+
+#[derive(Debug)]
+pub(super) struct Turns {
+    /// Other producers that were seen to commit and haven't ended. A producer without any never pauses.
+    rivals: HashSet<ProducerEpoch>,
+    /// When a rival's commit was last seen, and how long after that the next pause is due.
+    began: Instant,
+    length: Duration,
+    /// Rises with each commit that closely follows the last, and falls with each other one.
+    streak: u32,
+    /// When our last commit ended, and how long it took.
+    last: (Instant, Duration),
+}
+
+impl Turns {
+    pub(super) fn new() -> Self {
+        let now = Instant::now();
+        Self { rivals: HashSet::new(), began: now, length: MIN_TURN, streak: 0, last: (now, Duration::ZERO) }
+    }
+
+    /// Notes another writer's entry.
+    pub(super) fn passed(&mut self, entry: &Entry) {
+        if let Some(end) = entry.end {
+            self.rivals.remove(&end.by);
+        } else if let Some(origin) = entry.adds.first().and_then(|add| add.origin) {
+            self.rivals.insert(origin.by);
+            (self.began, self.length, self.streak) = (Instant::now(), MIN_TURN, 0);
+        }
+    }
+
+    /// Notes that our commit, begun at `start`, has just succeeded.
+    pub(super) fn committed(&mut self, start: Instant) {
+        let (gap, took) = (start - self.last.0, start.elapsed());
+        self.streak = self.streak.saturating_add_signed(if gap < 2 * took { 1 } else { -1 }).min(MIN_STREAK);
+        self.last = (Instant::now(), took);
+    }
+
+    /// Pauses if our turn is over.
+    pub(super) async fn give_way(&mut self) {
+        if self.rivals.is_empty() || self.streak < MIN_STREAK || self.began.elapsed() < self.length {
+            return;
+        }
+        let (ended, took) = self.last;
+        let pause = (MAX_PAUSE_AFTER_A_CONFLICT + ROUND_TRIPS_TO_COMMIT * took).min(MAX_PAUSE);
+        tokio::time::sleep_until(ended + pause).await;
+        // Pauses that nobody uses get rarer, since the rivals may be idle or dead.
+        self.length = 2 * self.began.elapsed();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::sleep;
+
+    use super::*;
+    use crate::log::entry::EndOfStream;
+
+    /// The pauses among a thousand commits of 10 ms, after a rival's last commit.
+    async fn pauses(gap_ms: u64, has_rival_ended: bool) -> usize {
+        let by = ProducerEpoch { producer: 1, epoch: uuid::Uuid::nil() };
+        let (mut turns, mut pauses) = (Turns { rivals: [by].into(), ..Turns::new() }, 0);
+        let end = has_rival_ended.then_some(EndOfStream { by, count: 0, committed_us: None, version: 0 });
+        turns.passed(&Entry { end, ..Entry::default() });
+        for _ in 0..1_000 {
+            let ready = Instant::now();
+            turns.give_way().await;
+            let start = Instant::now();
+            pauses += usize::from(start > ready);
+            sleep(Duration::from_millis(10)).await;
+            turns.committed(start);
+            sleep(Duration::from_millis(gap_ms)).await;
+        }
+        pauses
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_busy_producer_with_a_rival_pauses_and_ever_more_rarely() {
+        assert_eq!([pauses(0, false).await, pauses(0, true).await, pauses(40, false).await], [4, 0, 0]);
+    }
+}
