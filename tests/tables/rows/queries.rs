@@ -1,67 +1,16 @@
 //! The statistics by which queries skip files.
 
-use std::time::Duration;
-
-use object_store::ObjectStoreExt;
 use s3mq_queue::{maintain, make_checkpoint};
 
 use super::writing::{DUCKDB, compaction, schema};
 use super::*;
 use crate::common::python::run_python;
-use crate::common::streams::{entry, lake};
+use crate::common::streams::lake;
 
 on_every_store!(
-    the_leader_of_a_group_commits_the_statistics_of_all,
     #[ignore = "needs Python"]
     queries_skip_files_and_miss_no_row,
 );
-
-/// The statistics of the files that each version adds.
-async fn statistics(store: &TestStore, lake: &Lake) -> Vec<Vec<Value>> {
-    let mut versions = Vec::new();
-    while let Ok(entry) = store.store.objects().get(&entry(lake, versions.len() as u64)).await {
-        let text = String::from_utf8(entry.bytes().await.unwrap().to_vec()).unwrap();
-        let of_line = |line: &str| line.parse::<Value>().unwrap()["add"]["stats"].as_str()?.parse().ok();
-        versions.push(text.lines().filter_map(of_line).collect());
-    }
-    versions
-}
-
-async fn the_leader_of_a_group_commits_the_statistics_of_all(store: &TestStore) {
-    let lake = lake(store, "group");
-    let queue = queue(store, &lake).await;
-    let builder = queue
-        .producer()
-        .schema(schema(&orders()))
-        .group_commit(true)
-        .commit_interval(Duration::from_millis(50));
-    let producers = [builder.clone().open().await.unwrap(), builder.open().await.unwrap()];
-    let of_order = |number: usize| {
-        let row: Value = order(number).parse().unwrap();
-        json!({ "numRecords": 1, "minValues": row, "maxValues": row, "nullCount": { "customer": 0, "cents": 0 } })
-    };
-    // Until a commit has the files of both. On a busy machine, the leader may give up on the statistics of one.
-    for round in 0.. {
-        let mut confirmations = Vec::new();
-        for (number, producer) in (2 * round..).zip(&producers) {
-            confirmations.push(producer.send(order(number)).await.unwrap().into_future());
-        }
-        futures::future::try_join_all(confirmations).await.unwrap();
-        let last = statistics(store, &lake).await.pop().unwrap();
-        if [2 * round, 2 * round + 1].iter().all(|number| last.contains(&of_order(*number))) {
-            break;
-        }
-        assert!(round < 100, "{last:?}");
-    }
-    for producer in producers {
-        producer.close().await.unwrap();
-    }
-    let files = statistics(store, &lake).await.concat().len();
-    maintain(&lake, &compaction(files)).await.unwrap();
-    let merged = statistics(store, &lake).await.pop().unwrap().remove(0);
-    let found = (&merged["numRecords"], &merged["minValues"]["cents"], &merged["maxValues"]["cents"]);
-    assert_eq!(found, (&json!(files), &json!(0), &json!(files - 1)));
-}
 
 async fn queries_skip_files_and_miss_no_row(store: &TestStore) {
     let lake = lake(store, "queries");

@@ -63,19 +63,27 @@ fn running_producers_their_leader_and_compaction_obey_the_choice_of_statistics()
             }
             let send = async |times| {
                 for _ in 0..times {
-                    let sent = producers.iter().map(async |producer| {
-                        producer.send(r#"{"id":7,"mail":"ann"}"#).await.unwrap().await.unwrap()
+                    let sent = producers.iter().enumerate().map(async |(id, producer)| {
+                        producer
+                            .send(json!({ "id": id, "mail": "ann" }).to_string())
+                            .await
+                            .unwrap()
+                            .await
+                            .unwrap()
                     });
                     futures::future::join_all(sent).await;
                 }
-                latest_bounds(&lake).await
+                let mut bounds = latest_bounds(&lake).await;
+                bounds.sort_by_key(|bounds| bounds["id"].as_u64());
+                bounds
             };
-            assert_eq!(send(5).await, vec![json!({ "id": 7, "mail": "ann" }); count]);
+            let of_each = |bounds: fn(usize) -> Value| Vec::from_iter((0..count).map(bounds));
+            assert_eq!(send(5).await, of_each(|id| json!({ "id": id, "mail": "ann" })));
             // The producers learn of this only after they have stored their next files.
             choose_stats_columns(&lake, "id").await;
-            assert_eq!(send(1).await, vec![json!({ "id": 7 }); count]);
+            assert_eq!(send(1).await, of_each(|id| json!({ "id": id })));
             maintain(&lake, &compacting(6 * count)).await.unwrap();
-            assert_eq!(latest_bounds(&lake).await, [json!({ "id": 7 })]);
+            assert_eq!(latest_bounds(&lake).await, [json!({ "id": 0 })]);
             choose_stats_columns(&lake, "mail").await;
             assert_eq!(send(5).await, vec![json!({ "mail": "ann" }); count]);
         });
