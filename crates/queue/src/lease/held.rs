@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{DELETER, LeaseObject, LeaseState, RENEWALS, Record, Taken, Watch};
 use crate::error::CoreError;
-use crate::storage::Store;
+use crate::storage::{MAX_BACKOFF, Store};
 
 /// Long enough for a retry that is in its longest pause, and the writes after it.
 const LAST_TRY: Duration = Duration::from_secs(2);
@@ -95,13 +95,16 @@ impl<T: LeaseState> Taken<T> {
                     Err(lost)
                 }
                 Err(error) => {
-                    tracing::warn!("{} could not be renewed: {error}", object.key);
+                    if held.failure.borrow().is_none() {
+                        tracing::warn!("{} could not be renewed: {error}", object.key);
+                    }
                     // It may have been applied. The next attempt must not take that write for its own.
                     record.renewal = next.renewal;
                     Err(error)
                 }
             };
-            due = Instant::now() + if written.is_ok() { duration / RENEWALS } else { every };
+            // After an outage, a process that finds the lease expired waits only briefly for its renewal.
+            due = Instant::now() + if written.is_ok() { duration / RENEWALS } else { every.min(MAX_BACKOFF) };
             held.failure.send_replace(written.clone().err());
             for answer in answers {
                 // The caller may have stopped waiting.

@@ -2,9 +2,12 @@
 //!
 //! It is taken, renewed, taken over and given back by conditional PUTs only. The clocks of two hosts are never compared:
 //! the holder counts from before it sent the last successful renewal, on a clock that goes on while the machine sleeps;
-//! whoever waits counts for how long the object has stayed the same. A frozen process may still believe that it holds a
-//! lease that another has taken over. So the lease alone decides nothing that must happen once. That is decided by the
-//! commit that it is about, by its generation, or by the state in its own object, which only the holder can write.
+//! whoever waits counts for how long the object has stayed the same, and asks the store's dates for the time before its
+//! first look.
+//!
+//! A frozen process may still believe that it holds a lease that another has taken over. So the lease alone decides nothing
+//! that must happen once. That is decided by the commit that it is about, by its generation, or by the state in its own
+//! object, which only the holder can write.
 
 mod held;
 mod watch;
@@ -79,8 +82,17 @@ impl<T> Record<T> {
     }
 }
 
+/// A version of a lease's object, as it was read.
+#[derive(Clone, Debug)]
+pub(super) struct Version {
+    /// The condition of a PUT that replaces it.
+    pub tag: UpdateVersion,
+    /// How long ago it was written, by the store's dates; zero if the store gives none.
+    age: Duration,
+}
+
 /// A lease's object.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct LeaseObject<T> {
     store: Store,
     key: Path,
@@ -98,7 +110,7 @@ impl<T: LeaseState> LeaseObject<T> {
     }
 
     /// The record and its version; `None` if the store says twice that there is no object.
-    pub(super) async fn read(&self) -> Result<Option<(Record<T>, UpdateVersion)>, CoreError> {
+    pub(super) async fn read(&self) -> Result<Option<(Record<T>, Version)>, CoreError> {
         match self.read_once().await? {
             None => self.read_once().await,
             found => Ok(found),
@@ -107,14 +119,14 @@ impl<T: LeaseState> LeaseObject<T> {
 
     /// The record and its version. If there seems to be none, writes one with this state that nobody holds. Only that
     /// write proves that the object was missing, and it makes later writes of a former holder fail.
-    pub(super) async fn read_or_fence(&self, state: T) -> Result<(Record<T>, UpdateVersion), CoreError> {
+    pub(super) async fn read_or_fence(&self, state: T) -> Result<(Record<T>, Version), CoreError> {
         let ended = Record::unheld(state);
         for _ in 0..MAX_TRIES {
             if let Some(found) = self.read_once().await? {
                 return Ok(found);
             }
             match self.put(&ended, PutMode::Create).await {
-                Ok(version) => return Ok((ended, version)),
+                Ok(tag) => return Ok((ended, Version { tag, age: Duration::ZERO })),
                 Err(error) if !is_refused(&error) => return Err(self.failed(&error)),
                 Err(_) => {}
             }
@@ -129,7 +141,7 @@ impl<T: LeaseState> LeaseObject<T> {
     }
 
     /// The record and its version. `None` doesn't prove that there is no object.
-    pub(super) async fn read_once(&self) -> Result<Option<(Record<T>, UpdateVersion)>, CoreError> {
+    pub(super) async fn read_once(&self) -> Result<Option<(Record<T>, Version)>, CoreError> {
         // Its holder may be writing it, and MinIO lets a GET sleep that meets a PUT.
         let get = |_| {
             let (objects, key) = (self.store.objects().clone(), self.key.clone());
@@ -139,11 +151,11 @@ impl<T: LeaseState> LeaseObject<T> {
             Err(Error::NotFound { .. }) => return Ok(None),
             object => object.map_err(|error| self.failed(&error))?.0,
         };
-        let version =
-            UpdateVersion { e_tag: object.meta.e_tag.clone(), version: object.meta.version.clone() };
+        let age = self.store.age_of(&object.meta).unwrap_or_default();
+        let tag = UpdateVersion { e_tag: object.meta.e_tag.clone(), version: object.meta.version.clone() };
         let bytes = object.bytes().await.map_err(|error| self.failed(&error))?;
         match serde_json::from_slice(&bytes) {
-            Ok(record) => Ok(Some((record, version))),
+            Ok(record) => Ok(Some((record, Version { tag, age }))),
             Err(_) => Err(CoreError::LeaseForeign(self.key.clone())),
         }
     }
@@ -168,9 +180,9 @@ impl<T: LeaseState> LeaseObject<T> {
             }
             match self.read().await? {
                 // The PUT was applied, and its answer lost.
-                Some((current, version)) if current == *record => return Ok(Ok(version)),
+                Some((current, version)) if current == *record => return Ok(Ok(version.tag)),
                 // An earlier PUT of ours was applied: try again on top of it.
-                Some((current, written)) if current.id == record.id => version = written,
+                Some((current, written)) if current.id == record.id => version = written.tag,
                 Some((current, _)) => return Ok(Err(current)),
                 None => {
                     let holder = Some(DELETER.to_owned());
@@ -183,14 +195,10 @@ impl<T: LeaseState> LeaseObject<T> {
 
     /// Ends the lease of a holder that doesn't renew it, so that its later writes fail. Returns `false` if it has renewed
     /// the lease after all.
-    pub(super) async fn fence_holder(
-        &self,
-        record: Record<T>,
-        version: UpdateVersion,
-    ) -> Result<bool, CoreError> {
+    pub(super) async fn fence_holder(&self, record: Record<T>, version: Version) -> Result<bool, CoreError> {
         let generation = record.generation + 1;
         let ended = Record { generation, holder: None, id: random::id(), ..record };
-        Ok(self.write(&ended, version).await?.is_ok())
+        Ok(self.write(&ended, version.tag).await?.is_ok())
     }
 
     /// Takes the lease for `duration`; `holder` is shown to others. If another process holds it, waits until that one
@@ -210,7 +218,7 @@ impl<T: LeaseState> LeaseObject<T> {
                 None => (None, PutMode::Create),
                 // A PUT whose answer was lost has taken it.
                 Some((record, version)) if record.id == id => {
-                    return Ok(Taken { object: self, record, version, sent_ns, was_left });
+                    return Ok(Taken { object: self, record, version: version.tag, sent_ns, was_left });
                 }
                 Some((record, version)) => {
                     if record.holder.is_some() {
@@ -235,7 +243,7 @@ impl<T: LeaseState> LeaseObject<T> {
                             );
                         }
                     }
-                    (Some(record), PutMode::Update(version))
+                    (Some(record), PutMode::Update(version.tag))
                 }
             };
             let record = Record {

@@ -277,6 +277,14 @@ impl Store {
         self.state.date.lock().now_us().div_euclid(1_000)
     }
 
+    /// How long ago an object was written, by the store's own dates; `None` if one is missing or they are out of order.
+    pub(crate) fn age_of(&self, object: &object_store::ObjectMeta) -> Option<Duration> {
+        // `object_store` gives 1970 for an answer without `Last-Modified`.
+        let written_ms = object.last_modified.timestamp_millis();
+        let age_ms = (written_ms > 0 && self.clock().is_some()).then(|| self.now_ms() - written_ms)?;
+        age_ms.try_into().ok().map(Duration::from_millis)
+    }
+
     /// The outages of the store so far.
     pub fn availability(&self) -> &Availability {
         &self.state.availability

@@ -120,7 +120,7 @@ impl Subscription {
     async fn begin(&mut self, id: Uuid, before: State) -> Result<(), CoreError> {
         let shared = self.owner.clone();
         if shared.options.subscription_type.has_members() {
-            self.membership = Some(Membership::join(&shared, id).await?);
+            self.membership.insert(Membership::join(&shared, id).await?).settle().await;
             return Ok(());
         }
         let is_new = before.slots.is_empty();

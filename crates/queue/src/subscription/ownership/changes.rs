@@ -11,7 +11,7 @@ use object_store::UpdateVersion;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::owner::Owner as SubscriptionHandle;
-use crate::lease::{LeaseObject, POLL};
+use crate::lease::{LeaseObject, POLL, Version};
 use crate::subscription::directory::change_marker;
 use crate::subscription::state::State;
 
@@ -76,27 +76,24 @@ impl Changes {
         self.changed_at = Instant::now();
     }
 
-    /// Waits until the next look is due. That is soon while this member has slots to give back.
-    pub(super) async fn wait(&mut self, is_handing_over: bool) {
+    /// Waits until the next look is due. That is soon while this member waits for slots to move.
+    pub(super) async fn wait(&mut self, is_urgent: bool) {
         if self.is_unannounced {
             self.touch().await;
             if !self.is_unannounced {
                 self.members_changed();
             }
         }
-        let longest = if is_handing_over {
-            POLL.min(self.lease / POLLS_PER_LEASE)
-        } else {
-            self.lease / POLLS_PER_LEASE
-        };
+        let longest =
+            if is_urgent { POLL.min(self.lease / POLLS_PER_LEASE) } else { self.lease / POLLS_PER_LEASE };
         let pause = (self.changed_at.elapsed() / BACKOFF).max(MIN_PAUSE).min(longest);
         let due = Instant::now() + pause;
         while self.read_at + POLL < due {
             sleep_until(self.read_at + POLL).await;
             self.read_at = Instant::now();
             // If the store fails, the look says so.
-            if let Ok(Ok(Some((_, version)))) = timeout(POLL, self.marker.read_once()).await
-                && self.version.replace(version.clone()).is_none_or(|before| before.e_tag != version.e_tag)
+            if let Ok(Ok(Some((_, Version { tag, .. })))) = timeout(POLL, self.marker.read_once()).await
+                && self.version.replace(tag.clone()).is_none_or(|before| before.e_tag != tag.e_tag)
             {
                 return self.members_changed();
             }

@@ -5,11 +5,15 @@
 //! To move a slot, it names the next owner. The old owner stops dispatching the slot's messages and gives it back when none
 //! is pending; then the next owner gets it. A member that doesn't renew its lease loses its slots, but only after a write
 //! of its object has made sure that it saves nothing more.
+//!
+//! A member that joins and finds expired leases waits until they are renewed or their slots have moved. Otherwise a worker
+//! that ends when no message comes would leave before that, and so would each worker after it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::try_join_all;
 use object_store::ObjectStoreExt;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -57,16 +61,20 @@ impl SubscriptionOptions {
 pub(in crate::subscription) struct Membership {
     stop: oneshot::Sender<()>,
     task: JoinHandle<()>,
+    /// Closes once no expired lease keeps messages from this member.
+    settled: oneshot::Receiver<()>,
 }
 
 impl Membership {
     /// Joins with a consumer's own object, which must exist. When this returns, it is saved where the subscription begins.
     pub(crate) async fn join(shared: &Arc<SubscriptionHandle>, id: Uuid) -> Result<Self, CoreError> {
-        let (stop, stopped) = oneshot::channel();
+        let ((stop, stopped), (settling, settled)) = (oneshot::channel(), oneshot::channel());
         let mut member = MemberTask {
             id,
             shared: shared.clone(),
             watch: Watch::default(),
+            member_watches: BTreeMap::new(),
+            settling: Some(settling),
             changes: Changes::new(shared),
             named: Vec::new(),
             given_back: Vec::new(),
@@ -88,7 +96,12 @@ impl Membership {
         member.changes.announce().await;
         shared.slots.lock().ended = assignment.ended.for_new_consumer();
         member.has_joined = true;
-        Ok(Self { stop, task: tokio::spawn(member.run(stopped)) })
+        Ok(Self { stop, task: tokio::spawn(member.run(stopped)), settled })
+    }
+
+    /// Waits until the leases that had expired before this member joined are renewed or taken over. Call it once.
+    pub(crate) async fn settle(&mut self) {
+        let _ = (&mut self.settled).await;
     }
 
     /// Stops following the assignment, and lets another member coordinate.
@@ -103,6 +116,10 @@ struct MemberTask {
     shared: Arc<SubscriptionHandle>,
     /// How long the coordinator's lease hasn't changed.
     watch: Watch,
+    /// The same for the members' leases, while this member settles or coordinates.
+    member_watches: BTreeMap<Uuid, Watch>,
+    /// Dropping it ends [`Membership::settle`].
+    settling: Option<oneshot::Sender<()>>,
     changes: Changes,
     /// The members that the last assignment named, slot by slot.
     named: Vec<Uuid>,
@@ -118,11 +135,11 @@ impl MemberTask {
     async fn run(mut self, mut stopped: oneshot::Receiver<()>) {
         let mut failing_since = None;
         loop {
-            let is_handing_over = self.shared.slots.lock().is_handing_over();
+            let is_urgent = self.settling.is_some() || self.shared.slots.lock().is_handing_over();
             tokio::select! {
                 biased;
                 _ = &mut stopped => break,
-                () = self.changes.wait(is_handing_over) => {}
+                () = self.changes.wait(is_urgent) => {}
             }
             let failed_since = failing_since.take();
             match self.follow().await {
@@ -177,7 +194,9 @@ impl MemberTask {
                     Some(coordinator) => coordinator,
                     None => self.take_over().await?,
                 };
-                let updated = coordinator.update_assignment(&self.shared, &mut self.changes).await;
+                let updated = coordinator
+                    .update_assignment(&self.shared, &mut self.changes, &mut self.member_watches)
+                    .await;
                 self.coordinator = Some(coordinator);
                 updated?
             }
@@ -190,7 +209,34 @@ impl MemberTask {
             self.changes.assignment_changed();
         }
         self.give_back().await;
+        if self.settling.is_some() && !self.finds_expired_leases().await? {
+            self.settling = None;
+        }
+        if self.settling.is_none() && self.coordinator.is_none() {
+            // A later look would take any change since now for a fresh renewal.
+            self.member_watches.clear();
+        }
         Ok(assignment)
+    }
+
+    /// Whether the lease of the coordinator, or of a member that the assignment names, seems to have expired.
+    async fn finds_expired_leases(&mut self) -> Result<bool, CoreError> {
+        let (lake, name, watches) = (&self.shared.lake, &self.shared.name, &mut self.member_watches);
+        let others: BTreeSet<_> = self.named.iter().copied().filter(|id| *id != self.id).collect();
+        // A coordinator has just read all members.
+        if self.coordinator.is_none() {
+            let mut looks = Vec::new();
+            for &id in &others {
+                if watches.get(&id).is_none_or(Watch::seems_expired) {
+                    looks.push(look_at_member(lake, name, id, watches.get(&id).cloned().unwrap_or_default()));
+                }
+            }
+            watches.extend(try_join_all(looks).await?);
+            if self.watch.seems_expired() {
+                return Ok(true);
+            }
+        }
+        Ok(others.iter().filter_map(|id| watches.get(id)).any(Watch::seems_expired))
     }
 
     /// Saves slots as given back at once, since nobody delivers their messages until then.
@@ -247,6 +293,20 @@ impl MemberTask {
     }
 }
 
+/// Updates the watch of a member's lease.
+async fn look_at_member(
+    lake: &Lake,
+    name: &SubscriptionName,
+    id: Uuid,
+    mut watch: Watch,
+) -> Result<(Uuid, Watch), CoreError> {
+    let object = member_object(lake, name, id);
+    if let Some((record, version)) = object.read().await?.filter(|(record, _)| record.holder.is_some()) {
+        watch.time_left(&object, &record, &version).await?;
+    }
+    Ok((id, watch))
+}
+
 /// What the coordinator knows.
 struct Coordinator {
     lease: Lease,
@@ -259,7 +319,6 @@ struct Coordinator {
 /// What the coordinator remembers of a member.
 #[derive(Default)]
 struct MemberHistory {
-    watch: Watch,
     age_and_idle_ms: AgeAndIdle,
     weight: Option<f64>,
 }
@@ -290,6 +349,7 @@ impl Coordinator {
         &mut self,
         shared: &SubscriptionHandle,
         changes: &mut Changes,
+        watches: &mut BTreeMap<Uuid, Watch>,
     ) -> Result<State, CoreError> {
         let SubscriptionHandle { lake, name, options, .. } = shared;
         if let Some(over) = self.lease.is_over() {
@@ -302,7 +362,8 @@ impl Coordinator {
             }
             changes.listed();
         }
-        let members = self.read_members(lake, name, &before).await?;
+        let members = self.read_members(lake, name, &before, watches).await?;
+        watches.retain(|id, _| members.contains_key(id));
         let mut assignment = before.clone();
         if assignment.slots.is_empty() {
             let opened = Consumer::open(lake, options.consumer.clone()).await?;
@@ -343,6 +404,7 @@ impl Coordinator {
         lake: &Lake,
         name: &SubscriptionName,
         assignment: &State,
+        watches: &mut BTreeMap<Uuid, Watch>,
     ) -> Result<BTreeMap<Uuid, MemberState>, CoreError> {
         let mut members = BTreeMap::new();
         for id in self.members.keys().copied().chain(assignment.members()).collect::<BTreeSet<_>>() {
@@ -356,10 +418,10 @@ impl Coordinator {
                 self.members.remove(&id);
                 continue;
             };
-            let known = self.members.entry(id).or_default();
+            let (known, watch) = (self.members.entry(id).or_default(), watches.entry(id).or_default());
             let mut is_gone = record.holder.is_none();
             let state = record.state.clone();
-            if !is_gone && known.watch.time_left(&object, &record, &version).await? == Some(Duration::ZERO) {
+            if !is_gone && watch.time_left(&object, &record, &version).await? == Some(Duration::ZERO) {
                 tracing::warn!(
                     "subscription {name}: {} doesn't renew its lease and loses its messages",
                     record.holder()
