@@ -146,10 +146,10 @@ impl Call {
     }
 }
 
-/// Ends when all that is being closed is closed.
+/// Ends when all that is being closed is closed, and interrupted calls have released their leases.
 #[pyfunction]
 pub(crate) fn closed_all() -> Call {
-    Call::repeatable(|| CLOSING.closed().map(Ok))
+    Call::repeatable(|| CLOSING.closed().then(|()| s3mq_queue::leases_released()).map(Ok))
 }
 
 /// The tokens of the calls that an event loop should poll again. Its file is readable while there are any.

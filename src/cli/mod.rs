@@ -292,6 +292,7 @@ pub fn execute(command: impl Future<Output = Result<Exit, Failure>> + Send + 'st
             let exit = runtime
                 .block_on(runtime.spawn(command))
                 .unwrap_or_else(|error| Err(Failure::runtime(format!("a defect of s3mq: {error}"))));
+            runtime.block_on(s3mq_queue::leases_released());
             // Don't shut the runtime down. That would wait for threads that are blocked by the disk or the network. It
             // would also drop tasks that threads of delta-rs's kernel wait for, and these would panic.
             std::mem::forget(runtime);

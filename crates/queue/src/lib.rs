@@ -55,6 +55,8 @@ pub use consume::position::{ParsePositionError, Position};
 pub use consume::start_at::{BeforeOldest, ParseStartError, ResolvedStart, StartAt};
 pub use data::parquet_file::{DataCompression, DataEncoding};
 pub use error::ErrorKind;
+#[doc(hidden)]
+pub use lease::leases_released;
 #[doc(no_inline)]
 pub use low_level::*;
 #[doc(hidden)]

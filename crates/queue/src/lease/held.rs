@@ -10,6 +10,7 @@ use s3mq_clock::boottime_ns;
 use tokio::sync::{mpsc, oneshot, watch::Sender};
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::cancelled::spawn_release;
 use super::{DELETER, LeaseObject, LeaseState, RENEWALS, Record, Taken, Watch};
 use crate::error::CoreError;
 use crate::storage::{MAX_BACKOFF, Store};
@@ -19,14 +20,15 @@ const LAST_TRY: Duration = Duration::from_secs(2);
 
 impl<T: LeaseState> Taken<T> {
     /// Renews it from now on. The object gets what `state` returns, every `every` if that has changed.
-    pub(crate) fn keep(self, every: Duration, state: impl Fn() -> T + Send + 'static) -> Lease {
+    pub(crate) fn keep(mut self, every: Duration, state: impl Fn() -> T + Send + 'static) -> Lease {
+        self.guard.held = None;
         let ends_ns = AtomicU64::new(self.sent_ns + self.record.duration().as_nanos() as u64);
         let (over, failure) = Default::default();
         let held = Arc::new(LeaseStatus { ends_ns, over, failure, writes: AtomicU64::new(1) });
         let (generation, key) = (self.record.generation, self.object.key.clone());
         let (requests, requested) = mpsc::unbounded_channel();
         tokio::spawn(self.renew(every, state, held.clone(), requested));
-        Lease { key, generation, held, requests }
+        Lease { key, generation, held, requests, is_released_on_drop: false }
     }
 
     /// Renews it until it is given back, abandoned or taken over.
@@ -132,6 +134,16 @@ pub struct Lease {
     generation: u64,
     held: Arc<LeaseStatus>,
     requests: mpsc::UnboundedSender<Request>,
+    is_released_on_drop: bool,
+}
+
+impl Drop for Lease {
+    fn drop(&mut self) {
+        let (answer, answered) = oneshot::channel();
+        if self.is_released_on_drop && self.requests.send(Request { is_release: true, answer }).is_ok() {
+            spawn_release(answered);
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -171,6 +183,12 @@ impl Lease {
             let taken = object.take(&mut watch, holder, duration, |_| Ok(()));
             Ok(taken.await?.keep(duration, || ()))
         })
+    }
+
+    /// Has dropping give the lease back, for work that may be cancelled at any point.
+    pub(crate) fn released_on_drop(mut self) -> Self {
+        self.is_released_on_drop = true;
+        self
     }
 
     /// Grows with each holder. Of two processes that believe they hold the lease, the one with the lower generation is

@@ -9,12 +9,14 @@
 //! that must happen once. That is decided by the commit that it is about, by its generation, or by the state in its own
 //! object, which only the holder can write.
 
+mod cancelled;
 mod held;
 mod watch;
 
 use std::marker::PhantomData;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use object_store::path::Path;
 use object_store::{Error, ObjectStoreExt, PutMode, PutOptions, PutPayload, UpdateVersion};
 use s3mq_clock::boottime_ns;
@@ -27,6 +29,8 @@ use crate::error::CoreError;
 use crate::random;
 use crate::storage::{Hedge, Store, StoreError};
 
+pub(super) use cancelled::ReleaseGuard;
+pub use cancelled::leases_released;
 pub use held::Lease;
 pub(super) use watch::Watch;
 
@@ -212,15 +216,24 @@ impl<T: LeaseState> LeaseObject<T> {
         next: impl Fn(Option<&Record<T>>) -> Result<T, CoreError>,
     ) -> Result<Taken<T>, CoreError> {
         let id = random::id();
+        let mut guard = ReleaseGuard { held: None, release: Self::release_if_taken };
         let (mut refused, mut is_said, mut was_left, mut sent_ns) = (0, false, false, 0);
         loop {
             let (before, mode) = match self.read().await? {
                 None => (None, PutMode::Create),
                 // A PUT whose answer was lost has taken it.
                 Some((record, version)) if record.id == id => {
-                    return Ok(Taken { object: self, record, version: version.tag, sent_ns, was_left });
+                    return Ok(Taken {
+                        object: self,
+                        record,
+                        version: version.tag,
+                        sent_ns,
+                        was_left,
+                        guard,
+                    });
                 }
                 Some((record, version)) => {
+                    guard.held = None;
                     if record.holder.is_some() {
                         let holder = record.holder();
                         let Some(left) = watch.time_left(&self, &record, &version).await? else {
@@ -255,14 +268,27 @@ impl<T: LeaseState> LeaseObject<T> {
                 state: next(before.as_ref())?,
             };
             was_left = before.is_some_and(|before| before.holder.is_some());
+            // A release would hide the previous holder's crash from the next holder.
+            guard.held = (!was_left).then(|| (self.clone(), id));
             sent_ns = boottime_ns();
             match self.put(&record, mode).await {
-                Ok(version) => return Ok(Taken { object: self, record, version, sent_ns, was_left }),
+                Ok(version) => return Ok(Taken { object: self, record, version, sent_ns, was_left, guard }),
                 Err(error) if is_refused(&error) && refused < MAX_TRIES => refused += 1,
                 Err(error) if is_refused(&error) => return Err(CoreError::NoConditions(self.key)),
                 Err(error) => return Err(self.failed(&error)),
             }
         }
+    }
+
+    /// Gives the lease back if the holder with this id has it. That holder's PUT may have been cancelled before its answer.
+    fn release_if_taken((object, id): (Self, Uuid)) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            if let Ok(Some((record, version))) = object.read().await
+                && record.id == id
+            {
+                let _ = object.write(&Record { holder: None, ..record }, version.tag).await;
+            }
+        })
     }
 
     /// Who has ended our lease by writing `current`, and for how long the store has failed us beyond `unanswered`.
@@ -290,6 +316,7 @@ pub(super) struct Taken<T> {
     sent_ns: u64,
     /// Whether the previous holder crashed.
     pub was_left: bool,
+    guard: ReleaseGuard<(LeaseObject<T>, Uuid)>,
 }
 
 impl<T: LeaseState> Taken<T> {

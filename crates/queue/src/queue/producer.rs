@@ -23,6 +23,7 @@ use super::prometheus::{Registration, Registry};
 use super::{Error, ErrorKind, ProducerMetrics};
 use crate::data::batch::Batch;
 use crate::data::rows::leaves;
+use crate::lease::leases_released;
 use crate::log::lake::Lake;
 use crate::produce::cadence::Cadence;
 use crate::storage::Freezes;
@@ -162,7 +163,7 @@ impl QueueProducer {
     pub(super) fn start(
         epochs: Epochs,
         rules: Rules,
-        background: JoinSet<()>,
+        mut background: JoinSet<()>,
         registry: &Arc<Registry>,
     ) -> Self {
         let (now_ns, interval_ns) = (monotonic_ns(), rules.interval.as_nanos() as u64);
@@ -194,7 +195,10 @@ impl QueueProducer {
         let running = Running(shared.clone());
         tokio::spawn(async move {
             let outcome = running.0.run(epochs).await;
-            drop(background);
+            if !background.is_empty() {
+                background.shutdown().await;
+                leases_released().await;
+            }
             running.0.end(outcome);
         });
         let (source, table) = (shared.clone(), shared.rules.lake.describe());

@@ -110,7 +110,7 @@ pub(crate) fn maintain<'a>(
         let Some(lease) = lake.store().unless_full(lease).await else {
             return Err(make_room(lake, &opened, options).await?);
         };
-        let lease = lease.map_err(|error| match error {
+        let lease = lease.map(Lease::released_on_drop).map_err(|error| match error {
             CoreError::LeaseHeld { holder, .. } => {
                 lake.cannot("maintain", format!("{holder} does so already"))
             }

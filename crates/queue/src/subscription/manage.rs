@@ -133,7 +133,7 @@ async fn replace(
         taken => taken?,
     };
     let state = taken.state().clone();
-    let lease = taken.keep(lease, move || state.clone());
+    let lease = taken.keep(lease, move || state.clone()).released_on_drop();
     members.extend(member_ids(lake, name, before).await?);
     // The next coordinator deletes their objects.
     for member in members.into_iter().map(|id| member_object(lake, name, id)) {

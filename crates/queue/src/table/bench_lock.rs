@@ -76,7 +76,8 @@ pub(crate) fn lock_out_benches<'a>(
         let mut leases = Vec::new();
         for lock in locks {
             // No bench can work on a store that is too full for a lock.
-            leases.extend(lake.store().unless_full(lock_at(lake, lock, holder)).await.transpose()?);
+            let lease = lake.store().unless_full(lock_at(lake, lock, holder)).await.transpose()?;
+            leases.extend(lease.map(Lease::released_on_drop));
         }
         Ok(leases)
     })

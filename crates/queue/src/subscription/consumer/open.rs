@@ -14,7 +14,7 @@ use super::progress::{Progress, WaitReason};
 use super::run::Subscription;
 use super::table_reader::Read;
 use crate::error::CoreError;
-use crate::lease::{Lease, POLL, RENEWALS, Taken, Watch};
+use crate::lease::{Lease, POLL, RENEWALS, ReleaseGuard, Taken, Watch};
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
 use crate::random;
@@ -65,6 +65,7 @@ impl Subscription {
         };
         let taken = taken.with_conditions().await?;
 
+        let was_left = taken.was_left;
         let mut before = taken.state().clone();
         // It may have got a key while this consumer stood by.
         options.consumer.reading = before.reading(options.consumer.reading);
@@ -100,13 +101,23 @@ impl Subscription {
         let owner =
             Arc::new(Owner { name, lake, options, slots, lease, failure: Default::default(), changed });
         let dead_letters = DeadLetters::new(owner.clone())?;
-        let mut subscription =
+        let subscription =
             Self::new(SubscriptionHandle { owner, progress, dead_letters, permits: AtomicUsize::new(0) });
-        let begun = async {
-            subscription.begin(id, before).await?;
-            register(subscription.lake(), subscription.name()).await
+        let mut guard = ReleaseGuard::<Self> {
+            held: None,
+            release: match was_left {
+                // Closing this early would hide the previous consumer's crash from the next consumer.
+                true => |_| Box::pin(async {}),
+                false => |subscription| Box::pin(async { _ = subscription.close().await }),
+            },
         };
-        match begun.await {
+        let opening = guard.held.insert(subscription);
+        let begun = match opening.begin(id, before).await {
+            Ok(()) => register(opening.lake(), opening.name()).await,
+            failed => failed,
+        };
+        let subscription = guard.held.take().expect("it was inserted above");
+        match begun {
             Ok(()) => Ok(subscription),
             Err(error) => {
                 // The first error says what is wrong.

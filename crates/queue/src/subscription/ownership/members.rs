@@ -289,7 +289,12 @@ impl MemberTask {
             // A member that is joining hasn't counted any ends yet.
             State { ended: own.max(assignment.ended), ..assignment }.in_table(&lake, &reading)
         });
-        Ok(Coordinator { lease, assignment, is_written: true, members: BTreeMap::new() })
+        Ok(Coordinator {
+            lease: lease.released_on_drop(),
+            assignment,
+            is_written: true,
+            members: BTreeMap::new(),
+        })
     }
 }
 

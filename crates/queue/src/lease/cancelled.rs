@@ -1,0 +1,54 @@
+//! Releases the leases of work that is cancelled, as by a signal or a timeout. Otherwise the next process would take the
+//! cancellation for a crash, and wait for the leases to run out. A destructor can't wait for the store, so a task does the
+//! writes, and a process waits for these tasks before it ends.
+
+use std::time::Duration;
+
+use futures::future::{BoxFuture, join_all};
+use parking_lot::Mutex;
+use tokio::runtime::{Handle, Id};
+use tokio::sync::watch::Sender;
+use tokio::time::timeout;
+
+/// How long an end waits for releases. A lease that isn't released runs out.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// For each release, its runtime and a channel that closes when the release has ended or taken too long.
+static RELEASES: Mutex<Vec<(Id, Sender<()>)>> = Mutex::new(Vec::new());
+
+/// Runs `release` as a task that [`leases_released`] waits for.
+pub(super) fn spawn_release(release: impl Future<Output: Send> + Send + 'static) {
+    let Ok(runtime) = Handle::try_current() else { return };
+    let (ended, running) = tokio::sync::watch::channel(());
+    let release = runtime.spawn(release);
+    runtime.spawn(async move {
+        let _ = timeout(RELEASE_TIMEOUT, release).await;
+        drop(running);
+    });
+    let mut releases = RELEASES.lock();
+    releases.retain(|(_, ended)| !ended.is_closed());
+    releases.push((runtime.id(), ended));
+}
+
+/// Waits until the work that was cancelled on this runtime has released its leases, but for a second at most.
+pub async fn leases_released() {
+    let runtime = Handle::current().id();
+    let releases: Vec<_> = RELEASES.lock().iter().filter(|(id, _)| *id == runtime).cloned().collect();
+    join_all(releases.iter().map(|(_, ended)| ended.closed())).await;
+}
+
+/// Holds something that has a lease, and releases it in a task if the guard is dropped.
+#[derive(Debug)]
+pub(crate) struct ReleaseGuard<T> {
+    /// Taking it out disarms the guard.
+    pub held: Option<T>,
+    pub release: fn(T) -> BoxFuture<'static, ()>,
+}
+
+impl<T> Drop for ReleaseGuard<T> {
+    fn drop(&mut self) {
+        if let Some(held) = self.held.take() {
+            spawn_release((self.release)(held));
+        }
+    }
+}
