@@ -17,6 +17,7 @@ mod test_tables;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::stream::{BoxStream, unfold};
 use s3mq_rows::Schema;
 use tokio::sync::OnceCell;
 
@@ -40,7 +41,8 @@ use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
 use crate::storage::{Needs, Requests, StoreError, check_store};
 use crate::subscription::{
-    delete_subscription, list_subscriptions, seek_position, seek_subscription, subscription_stats,
+    SubscriptionMonitor, delete_subscription, list_subscriptions, seek_position, seek_subscription,
+    subscription_stats,
 };
 use crate::table::open::open_if_there;
 use crate::table::reading::Reading;
@@ -127,6 +129,14 @@ impl Queue {
     /// there are [`QueueSubscription::statistics`] and [`SubscriptionMonitor`](crate::SubscriptionMonitor).
     pub async fn statistics(&self, subscription: &str) -> Result<Statistics, Error> {
         Ok(Statistics::of(subscription_stats(&self.lake, &name_of(subscription)?).await?))
+    }
+
+    /// For the metrics of the `s3mq` command: counts a subscription's backlog each time that the stream is polled.
+    #[doc(hidden)]
+    pub fn backlogs(&self, name: SubscriptionName) -> BoxStream<'static, Result<u64, Error>> {
+        Box::pin(unfold(SubscriptionMonitor::new(&self.lake, name), |mut monitor| async move {
+            Some((monitor.backlog().await.map_err(Error::from), monitor))
+        }))
     }
 
     /// Moves a subscription that has no consumer. All messages before the returned position count as acknowledged, and none

@@ -303,12 +303,12 @@ impl SubscriptionControl {
         registry.until_watched().await;
         let mut has_failed = false;
         loop {
-            let counted = Box::pin(self.statistics()).await;
+            let counted = self.monitor.lock().await.backlog().await.map_err(Error::from);
             if let (false, Err(error)) = (has_failed, &counted) {
                 tracing::warn!("subscription {}: the backlog is not known: {error}", self.handle.name());
             }
             has_failed = counted.is_err();
-            *self.backlog.lock() = counted.ok().map(|statistics| statistics.backlog);
+            *self.backlog.lock() = counted.ok();
             tokio::time::sleep(BACKLOG_INTERVAL).await;
         }
     }

@@ -188,3 +188,21 @@ fn the_alerts_of_the_manual_work_on_a_page() {
         assert!(value(&page, "s3mq_store_unanswered_seconds", "") > 20.0, "{page}");
     });
 }
+
+#[test]
+fn counting_the_backlog_lists_no_members() {
+    with_queue(0, async |queue, bucket| {
+        send(&queue, &["first", "second"]).await;
+        let builder = queue.subscription("s").subscription_type(Shared).lease(600 * SECOND);
+        let _member = builder.clone().open().await.unwrap();
+        sleep(5 * SECOND).await;
+        bucket.lock().requests.clear();
+        assert!(!prometheus_text([&queue]).contains("s3mq_subscription_backlog"));
+        sleep(30 * SECOND).await;
+        assert_eq!(value(&prometheus_text([&queue]), "s3mq_subscription_backlog", ""), 2.0);
+        assert_eq!(bucket.lock().requests.iter().find(|request| request.contains("%2Fmembers%2F")), None);
+
+        let _without_slots = builder.open().await.unwrap();
+        assert_eq!(queue.statistics("s").await.unwrap().consumers, 2);
+    });
+}

@@ -147,7 +147,8 @@ pub(crate) async fn mark_delete_positions(
     Ok(marks)
 }
 
-/// The state of a subscription from all of its objects, who holds its cursor, and how many consumers it has.
+/// The state of a subscription from all of its objects, who holds its cursor, and how many consumers it has besides the
+/// [unassigned ones](count_unassigned). Sends no LIST.
 pub(super) async fn read(
     lake: &Lake,
     name: &SubscriptionName,
@@ -161,8 +162,8 @@ pub(super) async fn read(
     Ok((state, holder, consumers))
 }
 
-/// Updates `state` with the cursors that its members have saved. Returns how many of them hold their lease; `None` for a
-/// type without members.
+/// Updates `state` with the cursors that the members it names have saved. Returns how many of them hold their lease;
+/// `None` for a type without members.
 pub(super) async fn take_from_members(
     lake: &Lake,
     name: &SubscriptionName,
@@ -172,7 +173,7 @@ pub(super) async fn take_from_members(
         return Ok(None);
     }
     let (mut members, mut consumers) = (BTreeMap::new(), 0);
-    for id in member_ids(lake, name, state).await? {
+    for id in state.members().collect::<BTreeSet<_>>() {
         if let Some((record, _)) = member_object(lake, name, id).read().await? {
             consumers += usize::from(record.holder.is_some());
             members.insert(id, record.state);
@@ -180,6 +181,23 @@ pub(super) async fn take_from_members(
     }
     state.update_from(&members);
     Ok(Some(consumers))
+}
+
+/// How many members hold a lease although the assignment doesn't name them. Only a LIST finds them.
+pub(super) async fn count_unassigned(
+    lake: &Lake,
+    name: &SubscriptionName,
+    assignment: &State,
+) -> Result<usize, CoreError> {
+    if !assignment.subscription_type.has_members() {
+        return Ok(0);
+    }
+    let (listed, mut count) = (member_ids(lake, name, assignment).await?, 0);
+    for id in &listed - &assignment.members().collect() {
+        let member = member_object(lake, name, id).read().await?;
+        count += usize::from(member.is_some_and(|(record, _)| record.holder.is_some()));
+    }
+    Ok(count)
 }
 
 /// The members that the store lists, and those that the assignment names.

@@ -10,7 +10,7 @@ use super::SubscriptionType;
 use super::backlog::Backlog;
 use super::binding::is_stale;
 use super::cursor::Cursor;
-use super::directory::read;
+use super::directory::{count_unassigned, read};
 use super::state::State;
 use crate::consume::position::Position;
 use crate::error::CoreError;
@@ -71,12 +71,28 @@ impl SubscriptionMonitor {
 
     /// The subscription's state now.
     pub(crate) fn stats(&mut self) -> BoxFuture<'_, Result<SubscriptionStats, CoreError>> {
-        Box::pin(self.stats_unboxed())
+        Box::pin(async move {
+            let (state, held_by, assigned) = read(&self.lake, &self.name).await?;
+            let consumers = assigned + count_unassigned(&self.lake, &self.name, &state).await?;
+            self.stats_of(state, held_by, consumers).await
+        })
     }
 
-    async fn stats_unboxed(&mut self) -> Result<SubscriptionStats, CoreError> {
+    /// The backlog alone, for metrics. It needs no LIST, which S3 bills like a PUT.
+    pub(crate) fn backlog(&mut self) -> BoxFuture<'_, Result<u64, CoreError>> {
+        Box::pin(async move {
+            let (state, held_by, assigned) = read(&self.lake, &self.name).await?;
+            Ok(self.stats_of(state, held_by, assigned).await?.backlog)
+        })
+    }
+
+    async fn stats_of(
+        &mut self,
+        mut state: State,
+        held_by: Option<String>,
+        consumers: usize,
+    ) -> Result<SubscriptionStats, CoreError> {
         let Self { lake, name, .. } = &*self;
-        let (mut state, held_by, consumers) = read(lake, name).await?;
         let mut table = state.table.clone();
         let is_known = table.is_some() && table == self.table;
         if !is_known && !is_of_this_log(lake, &state).await? {
