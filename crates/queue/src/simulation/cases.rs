@@ -6,6 +6,7 @@ mod compaction;
 mod integrity;
 mod long_leases;
 mod outages;
+mod short_lives;
 mod strays;
 
 use object_store::ObjectStoreExt;

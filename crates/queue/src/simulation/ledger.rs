@@ -176,6 +176,10 @@ impl Ledger {
         }
     }
 
+    pub(super) fn has_damage(&self) -> bool {
+        !self.damaged.is_empty()
+    }
+
     /// An object as the store returns it. The ledger itself reads what was written.
     pub(super) fn as_read(&self, key: &str, body: &Bytes) -> Bytes {
         let end = self.damaged.contains_key(key).then(|| body.windows(3).position(|bytes| bytes == b">>>"));

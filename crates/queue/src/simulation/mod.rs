@@ -6,6 +6,7 @@
 //! `S3MQ_SIMULATION_SEEDS=FIRST..END` chooses the seeds.
 
 mod cases;
+mod consumers;
 mod determinism;
 mod handlers;
 mod ledger;
@@ -25,7 +26,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, advance, sleep, timeout};
 
 pub(crate) use self::determinism::{block, draw, is_running};
-use self::store::{Bucket, Connection, Frozen, Of, connect};
+use self::store::{Bucket, Connection, Counts, Frozen, Of, connect};
 use crate::SubscriptionType::{Exclusive, Failover, KeyShared, Shared};
 use crate::consume::consumer::{Consumer, ConsumerOptions};
 use crate::error::CoreError;
@@ -158,62 +159,6 @@ impl World {
             Ok::<_, CoreError>(())
         };
         self.start(Role::Producer, frozen, run).await;
-    }
-
-    /// Starts a consumer that refuses every sixth message.
-    async fn consume(&mut self) {
-        // Mostly the one with fewer requests, which take most of the time here.
-        let poll = match self.random.random_bool(0.2) {
-            true => Poll::Adaptive { expected: SECOND },
-            false => Poll::Fixed { interval: SECOND / 2 },
-        };
-        let mut options = SubscriptionOptions {
-            consumer: ConsumerOptions { poll, ..ConsumerOptions::default() },
-            subscription_type: self.subscription_type,
-            lease: self.lease,
-            ack_interval: (self.lease / 9).max(SECOND),
-            max_redeliveries: Some(1),
-            nack_delay: SECOND / 10,
-            ..SubscriptionOptions::default()
-        };
-        let (bucket, has_dead_letters) = (self.bucket.clone(), self.has_dead_letters);
-        if !has_dead_letters {
-            (options.max_redeliveries, options.nack_delay) = (None, 2 * SECOND);
-            options.consumer.max_inflight_messages = 9;
-        }
-        let run = async move |lake: Lake| {
-            let mut subscription = match Subscription::open(&lake, name(), options).await {
-                Err(CoreError::Held { .. }) => return Ok(()),
-                opened => opened?,
-            };
-            loop {
-                let one = match subscription.receive(1).await? {
-                    Delivery::Messages(one) => one,
-                    Delivery::Removed(versions) => {
-                        bucket.lock().ledger.called_lost(lake.table_id(), &versions);
-                        continue;
-                    }
-                    Delivery::Lost(file) => {
-                        let Bucket { objects, ledger, .. } = &mut *bucket.lock();
-                        ledger.called_file_lost(objects, lake.table_id(), &file);
-                        continue;
-                    }
-                    Delivery::End(_) => continue,
-                };
-                if one.positions().any(Position::is_in_snapshot) {
-                    bucket.lock().ledger.began_with_a_snapshot();
-                }
-                let number = bucket.lock().ledger.delivered(one.iter().next().unwrap());
-                if number.is_some_and(|number| number % 6 == 0) {
-                    bucket.lock().ledger.refused.extend(number.filter(|_| !has_dead_letters));
-                    subscription.nack(one);
-                } else {
-                    number.into_iter().for_each(|number| bucket.lock().ledger.acknowledge(number));
-                    subscription.ack(&one);
-                }
-            }
-        };
-        self.start::<_, CoreError>(Role::Consumer, Frozen::No, run).await;
     }
 
     async fn maintain(&mut self, frozen: Frozen) {
@@ -363,7 +308,7 @@ impl World {
         let how = *[Frozen::BeforeAPut, Frozen::BeforeACommit, Frozen::AfterAPut, Frozen::Now]
             .choose(&mut self.random)
             .unwrap();
-        match self.random.random_range(0..25) {
+        match self.random.random_range(0..28) {
             0..5 => self.produce(Frozen::No).await,
             5..9 => self.consume().await,
             9..12 => self.freeze(role, how, 1),
@@ -384,14 +329,15 @@ impl World {
                 self.consume().await;
                 self.outage().await;
             }
+            23..26 => self.work().await,
             _ => self.clean().await,
         }
         sleep(SECOND * self.random.random_range(0..15) / 10).await;
         self.collect();
     }
 
-    /// Lets all producers end, has a new consumer take the rest, and cleans up.
-    async fn end(&mut self) {
+    /// Lets all producers end, and kills the consumers.
+    async fn stop_all(&mut self) {
         self.bucket.lock().unlisted.1 = 0;
         self.thaw().await;
         self.until("producers and retention to end", |world| {
@@ -399,6 +345,11 @@ impl World {
         })
         .await;
         self.kill(Role::Consumer, usize::MAX);
+    }
+
+    /// Has a new consumer take the rest, and cleans up.
+    async fn end(&mut self) {
+        self.stop_all().await;
         self.consume().await;
         self.until("all messages to come, or a gap to be reported", |world| {
             let Bucket { objects, ledger, .. } = &*world.bucket.lock();
@@ -464,6 +415,7 @@ async fn in_a_new_world(seed: u64, history: impl AsyncFn(&mut World)) -> Result<
 
 async fn at_random(world: &mut World) {
     world.bucket.lock().is_a_cluster = world.random.random_bool(0.5);
+    world.bucket.lock().written_behind_ms = world.random.random_range(-8_000..8_000);
     // With `key_shared`, a refused message holds back the later ones of its key.
     world.has_dead_letters = world.subscription_type == KeyShared || world.random.random_bool(0.75);
     let has_long_leases = world.random.random_bool(0.3);
@@ -477,6 +429,10 @@ async fn at_random(world: &mut World) {
             sleep(LONG_LEASE * world.random.random_range(5..20) / 10).await;
         }
     }
+    if world.random.random_bool(0.5) {
+        world.stop_all().await;
+        world.drain_with_a_worker().await;
+    }
 }
 
 fn seeds(default: Range<u64>) -> Range<u64> {
@@ -488,13 +444,17 @@ fn seeds(default: Range<u64>) -> Range<u64> {
 #[test]
 fn nothing_is_lost_while_tables_stores_and_processes_come_and_go() {
     let (seeds, mut messages, mut failures) = (seeds(0..20), 0, Vec::new());
+    let mut sent = Counts::default();
     for seed in seeds.clone() {
         match simulate(seed, at_random) {
-            Ok(Bucket { ledger, .. }) => messages += ledger.acknowledged.union(&ledger.dead_letters).count(),
+            Ok(Bucket { ledger, requests, .. }) => {
+                messages += ledger.acknowledged.union(&ledger.dead_letters).count();
+                sent.add(&requests);
+            }
             Err(failure) => failures.push(failure),
         }
     }
-    println!("seeds {seeds:?}: {messages} messages, {} seeds failed", failures.len());
+    println!("seeds {seeds:?}: {messages} messages, {sent:?}, {} seeds failed", failures.len());
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 

@@ -37,6 +37,8 @@ pub(super) struct Bucket {
     pub ledger: Ledger,
     /// How far the store's clock is ahead of the hosts'.
     pub ahead_ms: i64,
+    /// How far the clock of the node that dates leases is behind the clock of the node that answers.
+    pub written_behind_ms: i64,
     /// The status and code of an outage, and its requests. Without a code, a gateway answers in the store's place.
     pub outage: Option<(u16, &'static str, Of)>,
     /// Whether keys that were just overwritten are left out of some listings, and now and then not found.
@@ -61,6 +63,28 @@ pub(super) struct Bucket {
     last_not_found_ms: i64,
     now_ms: i64,
     writes: u64,
+}
+
+/// How many requests there were of each kind that S3 bills.
+#[derive(Debug, Default)]
+pub(super) struct Counts {
+    pub puts: usize,
+    pub gets: usize,
+    pub lists: usize,
+}
+
+impl Counts {
+    /// Counts lines of [`Bucket::requests`].
+    pub(super) fn add(&mut self, requests: &[String]) {
+        for (_, request) in requests.iter().filter_map(|line| line.split_once(": ")) {
+            match request.split_once(' ') {
+                Some(("PUT", _)) => self.puts += 1,
+                Some(("GET", target)) if target.contains("list-type=") => self.lists += 1,
+                Some(("GET" | "HEAD", _)) => self.gets += 1,
+                _ => {}
+            }
+        }
+    }
 }
 
 /// The requests that an outage is of.
@@ -310,8 +334,10 @@ impl Bucket {
                         .status(206)
                         .header("content-range", format!("bytes {first}-{last}/{}", body.len()));
                 }
+                let is_lease = body.starts_with(b"{\"generation\"");
+                let written_ms = written_ms - if is_lease { self.written_behind_ms } else { 0 };
                 let answer =
-                    answer.header("last-modified", date(*written_ms)).header("content-length", range.len());
+                    answer.header("last-modified", date(written_ms)).header("content-length", range.len());
                 let entry = str::from_utf8(body).ok().filter(|text| text.contains("{\"add\""));
                 let body = match entry.and_then(|entry| Some(self.changed_entry.take()?(entry))) {
                     Some(changed) => changed.into(),
