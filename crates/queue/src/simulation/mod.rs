@@ -11,6 +11,7 @@ mod determinism;
 mod handlers;
 mod ledger;
 mod metrics;
+mod notifications;
 mod store;
 
 use std::ops::Range;

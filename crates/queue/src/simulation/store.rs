@@ -18,6 +18,7 @@ use tokio::sync::Notify;
 use twox_hash::XxHash64;
 
 use super::ledger::Ledger;
+use super::notifications::Notifications;
 use crate::random;
 use crate::storage::{Config, Store};
 
@@ -35,6 +36,10 @@ pub(super) type Objects = BTreeMap<String, Object>;
 pub(super) struct Bucket {
     pub objects: Objects,
     pub ledger: Ledger,
+    pub notifications: Notifications,
+    /// How much longer than a millisecond a PUT takes, and any other request.
+    pub put_delay: Duration,
+    pub other_delay: Duration,
     /// How far the store's clock is ahead of the hosts'.
     pub ahead_ms: i64,
     /// How far the clock of the node that dates leases is behind the clock of the node that answers.
@@ -181,7 +186,8 @@ impl HttpService for Service {
             return Ok(bucket.serve(&request, body, false));
         }
         let (is_put, table) = (request.method == Method::PUT, bucket.lock().ledger.table.clone());
-        tokio::time::sleep(Duration::from_millis(1)).await;
+        let delay = if is_put { bucket.lock().put_delay } else { bucket.lock().other_delay };
+        tokio::time::sleep(Duration::from_millis(1) + delay).await;
         let is_commit = is_put && request.uri.path().contains("/_delta_log/");
         connection.pass(is_put.then_some(Frozen::BeforeAPut)).await;
         connection.pass(is_commit.then_some(Frozen::BeforeACommit)).await;
@@ -317,7 +323,7 @@ impl Bucket {
         let answer = Response::builder();
         let answer = match (request.method.as_str(), self.objects.get(key)) {
             ("GET", _) if request.uri.query().is_some_and(|query| query.starts_with("events=")) => {
-                answer.header("content-type", "text/event-stream").body(String::new().into())
+                self.notifications.listen(request.uri.query().unwrap())
             }
             ("GET", _) if key.is_empty() => {
                 answer.body(self.list(request.uri.query().unwrap(), has_faults).into())
@@ -349,6 +355,7 @@ impl Bucket {
             ("PUT", old) => {
                 let is_overwritten = old.is_some();
                 self.writes += 1;
+                self.notifications.written(key, body.len());
                 self.ledger.written(&self.objects, key, &body, self.now_ms);
                 let object =
                     Object { body, written_ms: self.now_ms, e_tag: self.writes.to_string(), is_overwritten };

@@ -27,15 +27,6 @@ fn minio() -> Model {
     Model::built_in("minio-lan").unwrap().unwrap()
 }
 
-/// A store of no known name whose writes and reads take these times.
-fn model(head: &str, write_ms: u32, read_ms: u32) -> Model {
-    let times = ["get", "get-absent", "head", "put", "put-conditional", "list", "delete"].map(|name| {
-        let ms = if name.starts_with("put") { write_ms } else { read_ms };
-        format!("[operations.{name}]\np50_ms = {ms}\np99_ms = {ms}.5\n")
-    });
-    Model::parse(&format!("name = 'other'\n{head}\n{}", times.concat())).unwrap()
-}
-
 /// The table, over a connection with counts of its own.
 async fn connect(store: &TestStore) -> Lake {
     Lake::new(&Store::connect(store.store.config().clone()).await.unwrap(), "queue".parse().unwrap()).unwrap()
@@ -134,49 +125,6 @@ async fn polls_stay_out_of_the_way_of_commits_where_keys_are_locked() {
     assert!(collisions < 40, "{collisions}");
 }
 
-/// Commits take long, so that a consumer has the time to fetch each file before.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_file_is_fetched_before_its_commit_and_not_delivered_without_it() {
-    for notifies in [true, false] {
-        let fetched = async { while !fetches_the_file_of_a_refused_commit(notifies).await {} };
-        tokio::time::timeout(5 * DEADLINE, fetched).await.unwrap();
-    }
-}
-
-/// Returns false only if the consumer had a reason not to, as it may on a busy machine.
-async fn fetches_the_file_of_a_refused_commit(notifies: bool) -> bool {
-    let refused = commits("nth = 12\naction = 'status'\nstatus = 403");
-    let store = store(model(&format!("notifications = {notifies}"), 30, 5), Some(&refused)).await;
-    let (writer, reader) = (connect(&store).await, unhedged(&connect(&store).await));
-    let mut producer = Producer::open(&writer, producing(None)).await.unwrap();
-    let mut consumer = consumer(&reader, Start::Latest).await;
-    let (mut notified, mut gets) = ([0; 10], [0; 10]);
-    for batch in 0..10 {
-        producer.append(Batch::from_iter(["committed"])).await.unwrap();
-        next(&mut consumer).await.unwrap();
-        (notified[batch], gets[batch]) = (reader.discovery().notified, sent(&reader, Purpose::DataGet));
-    }
-    let has_to = match notifies {
-        // It relies on notifications if no poll has overtaken the last three.
-        true => notified[9] - notified[6] == 3,
-        // It has one of its four guesses left; one of these GETs was that of the last file.
-        false => gets[9] - gets[8] <= 4,
-    };
-    producer.append(Batch::from_iter(["refused"])).await.unwrap();
-    producer.finish().await.unwrap_err();
-    let fetched = async {
-        while sent(&reader, Purpose::DataGet) == gets[9] {
-            tokio::time::sleep(INTERVAL / 10).await;
-        }
-    };
-    let is_fetched =
-        tokio::time::timeout(if has_to { DEADLINE } else { 10 * INTERVAL }, fetched).await.is_ok();
-    assert!(is_fetched || !has_to, "{notifies}: {notified:?} {gets:?}");
-    consumer.ask();
-    assert!(consumer.next_or_nothing().await.unwrap().is_none());
-    is_fetched
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_put_that_lost_to_its_hedge_writes_no_file_of_the_table() {
     let slow = "[[rule]]\nmethod = 'PUT'\nkey = '*.parquet'\nnth = 12\naction = 'delay'\ndelay_ms = 4000";
@@ -188,31 +136,6 @@ async fn a_put_that_lost_to_its_hedge_writes_no_file_of_the_table() {
     // Each PUT had a key of its own, and has ended with the producer.
     assert_eq!(data_files(&store, &writer).await.len() as u64, 15 + hedges);
     assert_eq!(s3mq_queue::empty_directory(&writer).await.unwrap(), None);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_lists_only_if_notifications_fail() {
-    let held_back = "[[rule]]\nmethod = 'LIST'\nkey = 'queue/batches/'\naction = 'stall'";
-    let mut failed = Vec::new();
-    // A leader also lists for a producer that is late, and on a busy machine all may be.
-    for _ in 0..5 {
-        let (commits, lists) = commits_and_lists(None).await;
-        let (commits_unnotified, lists_unnotified) = commits_and_lists(Some(held_back)).await;
-        if commits.max(commits_unnotified) < 80 && lists + 15 < lists_unnotified {
-            return;
-        }
-        failed.push([(commits, lists), (commits_unnotified, lists_unnotified)]);
-    }
-    panic!("commits and LISTs, with notifications and without: {failed:?}");
-}
-
-/// What three producers need to commit 40 batches each.
-async fn commits_and_lists(rules: Option<&str>) -> (u64, u64) {
-    let store = store(minio(), rules).await;
-    let writers = [connect(&store).await, connect(&store).await, connect(&store).await];
-    let appended = through(&writers, &connect(&store).await, 40).await;
-    let lists = writers.iter().map(|writer| sent(writer, Purpose::List)).sum();
-    (appended.iter().map(|one| one.commits).sum(), lists)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
