@@ -23,8 +23,8 @@ test-python *flags="": wheel
     scripts/test-python.sh target/wheels/*.whl {{flags}}
 
 # What takes too long for every change: chaos and simulation with new seeds (or from this one on), and the slow checks
-soak seed="":
-    scripts/with-minio.sh scripts/soak.sh {{seed}}
+soak seed="" older="":
+    scripts/with-minio.sh scripts/soak.sh {{quote(seed)}} {{quote(older)}}
 
 # Install the last commit from its packages and from git, outside the checkout, and run a bench with each
 try-install:

@@ -3,11 +3,14 @@
 # three brokers (needs a JDK and Maven), the proofs of `capacity` and `compare`, the cost of the code (needs valgrind), and
 # what needs a build of its own. A step that fails doesn't stop the others.
 #
-# usage: scripts/with-minio.sh scripts/soak.sh [FIRST_SEED]
+# usage: scripts/with-minio.sh scripts/soak.sh [FIRST_SEED [OLDER_BINARY]]
+#
+# OLDER_BINARY is the s3mq from which an upgrade is tried. Without it, the last release is built.
 set -euo pipefail
+older=${2:+$(realpath "$2")}
 cd "$(dirname "$0")/.."
 seed=${1:-$(date +%s)}
-[[ $seed =~ ^(0|[1-9][0-9]*)$ ]] || { echo "usage: soak.sh [FIRST_SEED]" >&2; exit 2; }
+[[ $seed =~ ^(0|[1-9][0-9]*)$ ]] || { echo "usage: soak.sh [FIRST_SEED [OLDER_BINARY]]" >&2; exit 2; }
 failed=()
 step() { printf '\n== %s (%s s)\n' "$*" "$SECONDS"; "$@" || failed+=("$*"); }
 
@@ -22,6 +25,11 @@ chaos --together
 chaos --subscriptions
 step "$python" scripts/timezones_chaos.py --seed "$seed" --rounds 5
 step scripts/with-minio.sh --nodes 4 "$python" scripts/cluster_soak.py
+if [ -z "$older" ]; then
+  step cargo install --locked --git "file://$PWD" --rev a9120da --root target/older s3mq
+  older=target/older/bin/s3mq
+fi
+step "$python" scripts/upgrade_soak.py --seed "$seed" "$older"
 step "$python" scripts/capacity_check.py
 step "$python" scripts/compare_check.py
 step "$python" scripts/figures.py code-cost --dry
@@ -30,6 +38,7 @@ step env S3MQ_KILLS=50 S3MQ_SEED="$seed" scripts/test-python.sh target/wheels/*.
 step env S3MQ_SHOP_ROUNDS=5 S3MQ_SHOP_STORE=minio S3MQ_SEED="$seed" scripts/test-python.sh target/wheels/*.whl -k shop
 step scripts/semver.sh
 step env RUSTC_WORKSPACE_WRAPPER= cargo test --release -p s3mq --lib five_hundred_workers -- --ignored
+step cargo test --release -p s3mq --lib the_rates_of_error -- --ignored --nocapture
 step cargo build --release --features kafka
 step scripts/with-kafka.sh --brokers 3 "$python" scripts/kafka_soak.py killed frozen
 step scripts/with-kafka.sh "$python" scripts/kafka_soak.py distant quota strict
