@@ -10,7 +10,7 @@ use std::time::Duration;
 use object_store::UpdateVersion;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::owner::Owner as SubscriptionHandle;
+use super::owner::Owner;
 use crate::lease::{LeaseObject, POLL, Version};
 use crate::subscription::directory::change_marker;
 use crate::subscription::state::State;
@@ -38,7 +38,7 @@ pub(in crate::subscription) struct Changes {
 }
 
 impl Changes {
-    pub(crate) fn new(SubscriptionHandle { lake, name, options, .. }: &SubscriptionHandle) -> Self {
+    pub(crate) fn new(Owner { lake, name, options, .. }: &Owner) -> Self {
         let now = Instant::now();
         Self {
             marker: change_marker(lake, name),
