@@ -10,7 +10,7 @@ use strum::Display;
 use super::figure::{Figure, Unit};
 use super::settings::later_kafka_defaults;
 use super::welch::{LEVEL, LogRatio, MIN_RUNS, holm};
-use super::{RateResult, Settings, Sweep, Upgrade, differing, result_directories};
+use super::{RateResult, RunDirectories, Settings, Sweep, Upgrade, differing};
 use crate::measure::Percentiles;
 use crate::model::result::{Outcome, RunInfo};
 use crate::model::units::Rate;
@@ -22,10 +22,14 @@ const FIGURES: [Figure; 4] =
 const MIN_DIFFERENCE: f64 = 0.01;
 
 /// Runs of the same sweep.
-#[derive(Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct RunSet {
     /// The rates of each run.
     runs: Vec<Vec<RateResult>>,
+    /// The number of further runs that have no results.
+    unfinished: usize,
+    /// Which results in its directories are left out.
+    notes: Vec<String>,
 }
 
 impl RunSet {
@@ -49,8 +53,14 @@ impl RunSet {
 
     /// Reads the runs in these directories, or in their subdirectories.
     pub(crate) fn below(given: &[PathBuf], upgrade: Upgrade) -> Result<Self, String> {
-        let found = given.iter().map(|directory| result_directories(directory));
-        let set = Self::read(&found.collect::<Result<Vec<_>, _>>()?.concat(), upgrade)?;
+        let found =
+            given.iter().map(|directory| RunDirectories::find(directory)).collect::<Result<Vec<_>, _>>()?;
+        let mut set =
+            Self::read(&Vec::from_iter(found.iter().flat_map(|runs| runs.directories.clone())), upgrade)?;
+        for runs in found {
+            set.unfinished += runs.unfinished;
+            set.notes.extend(runs.notes);
+        }
         match set.runs.iter().flatten().map(|run| run.result.has_store()).collect::<BTreeSet<_>>().len() {
             2 => {
                 Err("these results are of Delta and of Kafka; compare their directories `delta`, or `kafka`"
@@ -73,11 +83,11 @@ impl RunSet {
             }
             runs.push(RateResult::read_directory(directory, upgrade)?.0);
         }
-        Ok(Self { runs })
+        Ok(Self { runs, ..Self::default() })
     }
 
     pub(crate) fn from_sweeps(sweeps: &[Sweep]) -> Self {
-        Self { runs: sweeps.iter().map(|sweep| sweep.rates.clone()).collect() }
+        Self { runs: sweeps.iter().map(|sweep| sweep.rates.clone()).collect(), ..Self::default() }
     }
 
     /// The number of runs.
@@ -393,6 +403,7 @@ fn notes(before: &RunSet, after: &RunSet) -> Vec<String> {
     let mut notes = Vec::from_iter(
         (!differences_from.is_empty()).then(|| format!("made differently: {}", differences_from.join("; "))),
     );
+    notes.extend(before.notes.iter().chain(&after.notes).cloned());
     let defaults = Vec::from_iter(later_kafka_defaults(&[before.settings(), after.settings()].concat()));
     if !defaults.is_empty() {
         notes.push(format!(
@@ -517,7 +528,7 @@ mod tests {
             let result = StepReport { bill, ..costing(100.0) };
             let rate =
                 RateResult { run: info_of(""), result, missing: Default::default(), file: PathBuf::new() };
-            RunSet { runs: vec![vec![rate]] }
+            RunSet { runs: vec![vec![rate]], ..RunSet::default() }
         };
         for (before, costs) in [(None, ["$100.00", "$100.00"]), (Some(110.0), ["$110.00", "$120.00"])] {
             let comparison = Comparison::new(&set(before), &set(Some(120.0)), &[]).unwrap();

@@ -2,20 +2,21 @@
 //! and `--resume` don't.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use super::{Attempt, RateResult, Upgrade, rate_of, rates_in, result_directories};
+use super::{Attempt, RateFile, RateResult, RunDirectories, Upgrade, rates_in};
 
 impl RateResult {
     /// The latest such rate in a directory. Partial files may end anywhere, so one that can't be read doesn't count.
     fn interrupted_in(directory: &Path) -> Option<Self> {
-        let read = |partial: PathBuf| {
-            let file = PathBuf::from(partial.to_str()?.strip_suffix(".partial")?);
-            rate_of(&file)?;
-            Some(Self { file, ..serde_json::from_slice(&fs::read(&partial).ok()?).ok()? })
+        let read = |RateFile { path, .. }| {
+            Some(Self {
+                file: path.with_extension(""),
+                ..serde_json::from_slice(&fs::read(&path).ok()?).ok()?
+            })
         };
-        let all = fs::read_dir(directory).ok()?.flatten().filter_map(|entry| read(entry.path()));
-        all.filter(|rate| rate.result.producer.interrupted).max_by(|a, b| a.run.begun.cmp(&b.run.begun))
+        let partial = RateFile::all_in(directory).into_iter().filter(|file| file.is_json && file.is_partial);
+        partial.filter_map(read).filter(|rate| rate.result.producer.interrupted).max_by_key(Self::origin)
     }
 }
 
@@ -34,9 +35,9 @@ pub(super) fn rates_and_notes(
 ) -> Result<(Vec<RateResult>, Vec<String>), String> {
     let finished = RateResult::read_directory(directory, upgrade);
     let Some(cut) = RateResult::interrupted_in(directory) else { return finished };
-    let is_of_its_bench = |rates: &[RateResult]| rates.iter().any(|rate| rate.run.begun == cut.run.begun);
+    let is_of_its_bench = |rates: &[RateResult]| rates.iter().any(|rate| rate.origin() == cut.origin());
     let is_latest = |rates: &[RateResult]| {
-        prefers == Preference::Latest && rates.iter().all(|rate| rate.run.begun < cut.run.begun)
+        prefers == Preference::Latest && rates.iter().all(|rate| rate.origin() < cut.origin())
     };
     let (mut rates, mut notes) = match finished {
         Ok((rates, notes)) if is_of_its_bench(&rates) => (rates, notes),
@@ -62,16 +63,19 @@ pub(super) fn rates_and_notes(
     Ok((rates, notes))
 }
 
-/// Like [`result_directories`], with the one in which the same bench was interrupted before it had finished a rate.
-pub(super) fn with_interrupted(directory: &Path, upgrade: Upgrade) -> Result<Vec<PathBuf>, String> {
+/// Like [`RunDirectories::find`], with the run in which the same bench was interrupted before it had finished a rate.
+pub(super) fn with_interrupted(directory: &Path, upgrade: Upgrade) -> Result<RunDirectories, String> {
     let below = fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path());
     let unfinished = below.chain([directory.to_owned()]).filter(|path| rates_in(path).is_empty());
     let latest =
-        unfinished.filter_map(|path| Some((RateResult::interrupted_in(&path)?.run.begun, path))).max();
-    let Some((begun, interrupted)) = latest else { return result_directories(directory) };
-    let Ok(mut directories) = result_directories(directory) else { return Ok(vec![interrupted]) };
-    if RateResult::read_directory(&directories[0], upgrade)?.0.iter().any(|rate| rate.run.begun == begun) {
-        directories.push(interrupted);
+        unfinished.filter_map(|path| Some((RateResult::interrupted_in(&path)?.origin(), path))).max();
+    let Some((origin, interrupted)) = latest else { return RunDirectories::find(directory) };
+    let Ok(mut runs) = RunDirectories::find(directory) else {
+        return Ok(RunDirectories { directories: vec![interrupted], ..RunDirectories::default() });
+    };
+    if RateResult::read_directory(&runs.directories[0], upgrade)?.0.iter().any(|rate| rate.origin() == origin)
+    {
+        runs.directories.push(interrupted);
     }
-    Ok(directories)
+    Ok(runs)
 }

@@ -21,6 +21,7 @@ mod interrupted;
 mod kafka_cost;
 mod notes;
 mod objective;
+pub(crate) mod ownership;
 pub(crate) mod plan;
 mod production;
 mod result_set;
@@ -40,7 +41,6 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::model::result::{RunInfo, StepReport};
-use crate::model::units::Rate;
 
 pub(crate) use answer::{Answer, MAX_COLUMNS, Sentences, Table, cheapest, expense, wrapped};
 pub(crate) use assertion::{Assertion, failed, in_words, parse_objective, unmet};
@@ -53,6 +53,8 @@ pub(crate) use figure::{dollars, latency};
 pub(crate) use footprint::{Footprint, Stored};
 pub(crate) use notes::notes;
 pub(crate) use objective::{Decision, decision};
+pub(crate) use ownership::rates_in;
+use ownership::{Origin, RateFile, RunDirectories, no_results};
 pub(crate) use production::Production;
 pub(crate) use result_set::{Kind, ResultSet, Sweep};
 pub(crate) use saving::{Change, Saving};
@@ -99,45 +101,6 @@ pub(crate) struct Interval {
     pub(crate) checkpoints: u64,
 }
 
-/// The directories with results that `directory` stands for: itself, or its subdirectories, which `bench --repeat` and
-/// `tune` make, in the order of their numbers.
-///
-/// # Errors
-/// When there are none, on one line.
-pub(crate) fn result_directories(directory: &Path) -> Result<Vec<PathBuf>, String> {
-    if directory.is_file() {
-        return Err(format!("{} is a file; give the directory of the results", directory.display()));
-    }
-    if !rates_in(directory).is_empty() {
-        return Ok(vec![directory.to_owned()]);
-    }
-    let entries =
-        fs::read_dir(directory).map_err(|error| format!("cannot read {}: {error}", directory.display()))?;
-    let mut below: Vec<_> =
-        entries.flatten().map(|entry| entry.path()).filter(|path| !rates_in(path).is_empty()).collect();
-    below.sort_by_key(|path| {
-        let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        let digits: String = name.chars().take_while(char::is_ascii_digit).collect();
-        (digits.parse::<u64>().unwrap_or(u64::MAX), name)
-    });
-    match below.is_empty() {
-        true => Err(format!("{} has no results of `s3mq bench`", directory.display())),
-        false => Ok(below),
-    }
-}
-
-/// The rates that a directory has results of.
-pub(crate) fn rates_in(directory: &Path) -> Vec<Rate> {
-    let files = fs::read_dir(directory).into_iter().flatten().flatten();
-    files.filter_map(|file| rate_of(&file.path())).collect()
-}
-
-/// The rate of a file that is called `{rate}.json`; `None` for other files.
-fn rate_of(file: &Path) -> Option<Rate> {
-    let is_json = file.extension().is_some_and(|extension| extension == "json");
-    file.file_stem().filter(|_| is_json)?.to_str()?.parse().ok()
-}
-
 impl RateResult {
     /// The rates of the last sweep that wrote to a directory, lowest first, and notes about other results in it.
     ///
@@ -147,28 +110,24 @@ impl RateResult {
         directory: &Path,
         upgrade: Upgrade,
     ) -> Result<(Vec<Self>, Vec<String>), String> {
-        let named = |error: &dyn Display| format!("cannot read {}: {error}", directory.display());
-        let entries = fs::read_dir(directory).map_err(|error| named(&error))?;
-        let files = entries.map(|entry| entry.map(|entry| entry.path())).collect::<Result<Vec<_>, _>>();
         let mut notes = Vec::new();
-        let mut sweeps: BTreeMap<String, Vec<(PathBuf, MissingFields, Value)>> = BTreeMap::new();
-        for file in files.map_err(|error| named(&error))? {
-            if file.extension().is_some_and(|extension| extension == "partial") {
-                notes.push(format!("{} is of a rate that was not finished", file.display()));
+        let mut sweeps: BTreeMap<_, Vec<(PathBuf, MissingFields, Value)>> = BTreeMap::new();
+        for file in RateFile::all_in(directory) {
+            if file.is_partial {
+                notes.push(format!("{} is of a rate that was not finished", file.path.display()));
             }
-            if rate_of(&file).is_some() {
+            if file.is_result() {
+                let file = file.path;
                 let cannot = |error: &dyn Display| format!("cannot read {}: {error}", file.display());
                 let text = fs::read(&file).map_err(|error| cannot(&error))?;
                 let mut json: Value = serde_json::from_slice(&text).map_err(|error| cannot(&error))?;
                 let missing = upgrade(&mut json).map_err(|error| cannot(&error))?;
-                let begun = json["run"]["begun"].as_str().unwrap_or_default().to_owned();
-                sweeps.entry(begun).or_default().push((file, missing, json));
+                let origin = Origin::deserialize(&json["run"]).map_err(|error| cannot(&error))?;
+                sweeps.entry(origin.key()).or_default().push((file, missing, json));
             }
         }
         // A bench replaces only the files of its own rates. Other files may even be from an earlier version of s3mq.
-        let (_, last) = sweeps
-            .pop_last()
-            .ok_or_else(|| format!("{} has no results of `s3mq bench`", directory.display()))?;
+        let (_, last) = sweeps.pop_last().ok_or_else(|| no_results(directory))?;
         let of_file = |(file, missing, json): (PathBuf, MissingFields, Value)| {
             let read: Self = serde_json::from_value(json)
                 .map_err(|error| format!("{} is no result of `s3mq bench`: {error}", file.display()))?;
@@ -187,6 +146,11 @@ impl RateResult {
             ));
         }
         Ok((results, notes))
+    }
+
+    /// Equal for the results of one invocation, and higher for a later one.
+    fn origin(&self) -> (u64, String) {
+        Origin::of(&self.run).key()
     }
 
     /// Its timeline.

@@ -136,11 +136,17 @@ impl ResultSet {
     /// # Errors
     /// When one has no results, or they can't be read, on one line.
     pub(crate) fn read(given: &[PathBuf], upgrade: Upgrade) -> Result<Self, String> {
-        let sets = given
+        let found = given
             .iter()
             .map(|directory| with_interrupted(directory, upgrade))
             .collect::<Result<Vec<_>, _>>()?;
-        Self::from_sets(given, &sets, upgrade, Preference::Finished)
+        let sets = Vec::from_iter(found.iter().map(|runs| runs.directories.clone()));
+        let mut study = Self::from_sets(given, &sets, upgrade, Preference::Finished)?;
+        study.is_partial |= found.iter().any(|runs| runs.unfinished > 0);
+        if let Some(first) = study.sweeps.first_mut() {
+            first.notes.extend(found.into_iter().flat_map(|runs| runs.notes));
+        }
+        Ok(study)
     }
 
     /// Reads the results that one command wrote to `directories`, in or below `output_dir`.

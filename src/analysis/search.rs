@@ -87,7 +87,7 @@ impl Attempt {
     /// The runs of the search that wrote to a directory; none if no search did.
     pub(super) fn read_all(directory: &Path) -> Result<Vec<Self>, String> {
         let file = directory.join(Self::FILE);
-        if !file.exists() {
+        if !super::ownership::is_ours(&file) {
             return Ok(Vec::new());
         }
         let rows = csv::Reader::from_path(&file).and_then(|reader| reader.into_deserialize().collect());

@@ -53,7 +53,9 @@ impl Settings {
             }
         }
         let mut all = BTreeMap::new();
-        let mut info = serde_json::to_value(&self.info).unwrap_or_default();
+        // Which command made a result is no setting.
+        let mut info =
+            serde_json::to_value(RunInfo { invocation: None, ..self.info.clone() }).unwrap_or_default();
         if let Some(schema) = self.info.rows.as_ref().map(|rows| &rows.table.schema) {
             // A schema is too long to show, and the sizes follow from it and the messages.
             let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(schema.to_json()) as u32;

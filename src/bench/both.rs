@@ -2,21 +2,32 @@
 
 use super::capacity::Capacity;
 use super::runs::{Runs, refuse_lossy, resume, say_how_to_resume};
-use super::{Config, Session, Side, unless_stopped};
+use super::{Config, PreviousResults, Session, Side, unless_stopped};
 use crate::analysis::{Assertion, Found, rates_in};
 use crate::exit::{Exit, Failure};
-use crate::model::result::TransportKind;
+use crate::model::result::{Invocation, RunInfo, TransportKind};
 use crate::model::units::Rate;
 
 /// Runs each rate on one transport and then on the other, so that both see the machine and the network alike.
 pub(crate) async fn sweep(session: &mut Session, runs: &Runs) -> Result<(), Failure> {
     check(session, &runs.rates).await?;
-    assign_directories(session, runs.resumes)?;
+    assign_directories(session, &runs.rates, runs.resumes)?;
     let (mut configs, mut steps) = (Vec::new(), Vec::new());
     for side in &session.sides {
         let mut config = Config { rates: runs.rates.clone(), ..side.config.clone() };
-        steps.push(if runs.resumes { resume(&mut config, session.upgrade)? } else { Vec::new() });
+        steps.push(if runs.resumes { resume(&mut config, session)? } else { Vec::new() });
         configs.push(config);
+    }
+    // A transport that has finished no rate joins the bench that the other continues.
+    if let Some(resumed) = steps.iter().position(|kept| !kept.is_empty()) {
+        let RunInfo { begun, invocation, .. } = configs[resumed].info.clone();
+        for (Config { info, .. }, _) in configs.iter_mut().zip(&steps).filter(|(_, kept)| kept.is_empty()) {
+            let name = info.transport().to_string();
+            info.begun.clone_from(&begun);
+            info.invocation = invocation
+                .clone()
+                .map(|one| Invocation { subdirectory: one.subdirectory.and(Some(name)), ..one });
+        }
     }
     for (config, _) in configs.iter().zip(&steps).filter(|(_, kept)| !kept.is_empty()) {
         session.add_result_directory(&config.output.output_dir);
@@ -52,7 +63,7 @@ pub(crate) async fn capacity(
     found: impl Fn(TransportKind, Found),
 ) -> Result<(), Failure> {
     check(session, &[capacity.first]).await?;
-    assign_directories(session, false)?;
+    assign_directories(session, &[capacity.first], false)?;
     let mut judged = Ok(());
     let searched = async {
         for _ in 0..session.sides.len() {
@@ -85,18 +96,18 @@ async fn check(session: &Session, rates: &[Rate]) -> Result<(), Failure> {
 }
 
 /// Gives each transport its directory. Earlier results are replaced, unless the bench `resumes` them.
-fn assign_directories(session: &mut Session, resumes: bool) -> Result<(), Failure> {
-    if !resumes {
-        session.earlier.add_all(&session.output_dir);
-    } else if !rates_in(&session.output_dir).is_empty() {
+fn assign_directories(session: &mut Session, rates: &[Rate], resumes: bool) -> Result<(), Failure> {
+    if resumes && !rates_in(&session.output_dir).is_empty() {
         return Err(Failure::usage(
             "--resume: these results are of one transport; give the same options, or another --output-dir",
         ));
     }
-    session.earlier.add_report(&session.output_dir);
+    let mut configs = Vec::new();
     for side in &mut session.sides {
         side.config = side.config.in_directory(&side.config.info.transport().to_string());
-        session.earlier.add_report(&side.config.output.output_dir);
+        configs.push(Config { rates: rates.to_vec(), ..side.config.clone() });
     }
+    let replaced = if resumes { PreviousResults::reports } else { PreviousResults::all };
+    session.earlier = replaced(&session.output_dir, &configs)?;
     Ok(())
 }

@@ -5,8 +5,9 @@ use std::path::Path;
 use tokio::time::Instant;
 
 use super::duration::check;
+use super::earlier::{check_sweep, refuse_foreign};
 use super::runs::refuse_lossy;
-use super::{BenchError, Config, Session};
+use super::{BenchError, Config, PreviousResults, Session};
 use crate::analysis::{Assertion, Attempt, Found, Search, in_words, unmet};
 use crate::exit::{Exit, Failure};
 use crate::model::config::RunArgs;
@@ -67,7 +68,7 @@ impl Capacity {
         objective: &[Assertion],
         found: impl Fn(TransportKind, Found),
     ) -> Result<(), Failure> {
-        session.earlier.add_results(&session.output_dir);
+        session.earlier = PreviousResults::all(&session.output_dir, &[])?;
         let searched = self
             .find(session, objective)
             .await
@@ -83,6 +84,7 @@ impl Capacity {
         objective: &[Assertion],
     ) -> Result<Found, Failure> {
         let output_dir = session.config().output.output_dir.clone();
+        refuse_foreign([output_dir.join(Attempt::FILE)])?;
         session.console.note(&format!("looking for the highest rate that is {}", in_words(objective)));
         let mut steps = Vec::new();
         let found = self.search(session, objective, &mut steps).await?;
@@ -111,6 +113,7 @@ impl Capacity {
                 rates: vec![probe.rate],
                 ..session.config_with(|run| run.seconds_to_stream = length)?
             };
+            check_sweep(&config)?;
             session.sweep(&config, steps).await?;
             let Some(step) = steps.iter().find(|step| step.rate == probe.rate) else { break };
             let unmet = unmet(objective, step);

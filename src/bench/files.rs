@@ -1,7 +1,7 @@
 //! The result files of one rate. All are written as partial, and get their names together when the rate is finished. Until
 //! then, those of an earlier run of the rate stay.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, BufReader, Write};
 use std::path::{Path, PathBuf};
 
@@ -37,8 +37,6 @@ pub(super) struct Files {
     whole: ConsumerPaths,
     intervals: PathBuf,
     json: PathBuf,
-    /// The path that all files of individual consumers begin with, if there are several consumers.
-    consumer: PathBuf,
 }
 
 impl Files {
@@ -52,35 +50,7 @@ impl Files {
             whole: ConsumerPaths::new(directory, &rate.to_string()),
             intervals: directory.join(format!("{rate}.intervals.csv")),
             json: directory.join(format!("{rate}.json")),
-            consumer: directory.join(format!("{rate}.consumer-")),
         }
-    }
-
-    /// Removes the partial files that an earlier run of this rate left.
-    pub(super) fn discard_partial(&self) -> io::Result<()> {
-        self.existing(true)?.iter().try_for_each(|file| output::remove(file))
-    }
-
-    /// Removes the files of an earlier run that finished this rate.
-    pub(super) fn discard_whole(&self) -> io::Result<()> {
-        self.existing(false)?.iter().try_for_each(|file| output::remove(file))
-    }
-
-    /// The partial files or the whole ones that a run of this rate may have left, however many consumers it had.
-    fn existing(&self, are_partial: bool) -> io::Result<Vec<PathBuf>> {
-        let own = [&self.json, &self.intervals].into_iter().chain(self.whole.all());
-        let mut files =
-            Vec::from_iter(own.map(|file| if are_partial { partial_name(file) } else { file.clone() }));
-        for entry in self.consumer.parent().map(fs::read_dir).transpose()?.into_iter().flatten() {
-            let file = entry?.path();
-            let name = file.as_os_str().as_encoded_bytes();
-            if name.starts_with(self.consumer.as_os_str().as_encoded_bytes())
-                && name.ends_with(b".partial") == are_partial
-            {
-                files.push(file);
-            }
-        }
-        Ok(files)
     }
 
     /// Writes the files that the consumers haven't.
@@ -113,10 +83,9 @@ impl Files {
         Hlog::new(PartialFile::create(&self.whole.hlog)?)?.add_up(run.as_deref(), logs)?.flush()
     }
 
-    /// Gives the files their final names, in place of an earlier run's. The JSON file comes last, since readers take a rate
-    /// for finished once it is there.
+    /// Gives the files their final names. The JSON file comes last, since readers take a rate for finished once
+    /// it is there.
     pub(super) fn promote(&self) -> io::Result<()> {
-        self.discard_whole()?;
         let received = self.consumers.iter().chain([&self.whole]).flat_map(ConsumerPaths::all);
         received.chain([&self.intervals, &self.json]).try_for_each(|file| output::promote(file))
     }

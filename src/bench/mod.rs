@@ -63,7 +63,11 @@ impl Config {
     /// The same with its results in a subdirectory.
     fn in_directory(&self, name: &str) -> Self {
         let output = OutputArgs { output_dir: self.output.output_dir.join(name), ..self.output.clone() };
-        Self { output, ..self.clone() }
+        let mut config = Self { output, ..self.clone() };
+        if let Some(invocation) = &mut config.info.invocation {
+            invocation.subdirectory = Some(name.to_owned());
+        }
+        config
     }
 }
 
@@ -167,7 +171,7 @@ impl Sweep<'_> {
     async fn rate(&mut self, rate: Rate, topics: Vec<String>) -> Result<StepReport, BenchError> {
         let config = self.config;
         let files = Files::new(&config.output.output_dir, rate, config.info.run.all_consumers());
-        files.discard_partial()?;
+        earlier::discard_partial(&config.output.output_dir, &[rate])?;
         let faults_before = self.transport.faults();
         let mut step = Step {
             config,
@@ -189,6 +193,7 @@ impl Sweep<'_> {
                 return Err(BenchError::CutShort);
             }
             self.earlier.discard()?;
+            earlier::discard_whole(&config.output.output_dir, &[rate])?;
             files.promote()?;
             self.console.step_ended(&step, &timeline.rows);
             if config.output.json {

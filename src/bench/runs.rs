@@ -2,9 +2,10 @@
 
 use std::path::PathBuf;
 
-use super::files::Files;
-use super::{BenchError, Config, Session};
-use crate::analysis::{self, Assertion, RateResult, Upgrade, rates_in};
+use super::earlier::discard_interrupted;
+use super::{BenchError, Config, PreviousResults, Session};
+use crate::analysis::ownership::RunDirectories;
+use crate::analysis::{self, Assertion, RateResult, rates_in};
 use crate::exit::{Exit, Failure};
 use crate::model::groups::loss_reason;
 use crate::model::result::{Outcome, StepReport};
@@ -28,15 +29,18 @@ impl Runs {
         compare: impl FnOnce(&[PathBuf]) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
         let mut first = Config { rates: self.rates.clone(), ..session.config().clone() };
-        let kept = if self.resumes { resume(&mut first, session.upgrade)? } else { Vec::new() };
-        session.earlier.add_report(&first.output.output_dir);
+        let kept = if self.resumes { resume(&mut first, session)? } else { Vec::new() };
         let mut configs = match self.repeat {
             1 => vec![first],
             _ => {
-                session.earlier.add_all(&first.output.output_dir);
+                if let Some(invocation) = &mut first.info.invocation {
+                    invocation.repeat = Some(self.repeat);
+                }
                 (1..=self.repeat).map(|number| first.in_directory(&number.to_string())).collect()
             }
         };
+        let replaced = if self.repeat == 1 { PreviousResults::reports } else { PreviousResults::all };
+        session.earlier = replaced(&session.output_dir, &configs)?;
         let (mut runs, mut swept) = (Vec::new(), Ok(()));
         for (number, config) in (1..).zip(&mut configs) {
             if self.repeat > 1 {
@@ -95,16 +99,20 @@ pub(super) fn refuse_lossy(step: &StepReport) -> Result<(), Failure> {
     Err(Failure { exit: Exit::Lossy, message })
 }
 
-/// Removes the rates that are already finished from the configuration, and returns their results. The remaining rates then
-/// belong to the same sweep.
-pub(super) fn resume(config: &mut Config, upgrade: Upgrade) -> Result<Vec<StepReport>, Failure> {
+/// Continues the latest sweep, if that has finished one of the configuration's rates. Removes the finished rates from the
+/// configuration, and returns all results of that sweep, since its report has them all.
+pub(super) fn resume(config: &mut Config, session: &Session) -> Result<Vec<StepReport>, Failure> {
     let directory = &config.output.output_dir;
-    if rates_in(directory).is_empty() {
+    if rates_in(directory).is_empty()
+        || !RunDirectories::find(&session.output_dir).map_err(Failure::usage)?.directories.contains(directory)
+    {
         return Ok(Vec::new());
     }
-    let (finished, _) = RateResult::read_directory(directory, upgrade).map_err(Failure::usage)?;
-    let finished: Vec<_> =
-        finished.into_iter().filter(|result| config.rates.contains(&result.result.rate)).collect();
+    let (mut finished, _) = RateResult::read_directory(directory, session.upgrade).map_err(Failure::usage)?;
+    let is_asked_for = |result: &RateResult| config.rates.contains(&result.result.rate);
+    if !finished.iter().any(is_asked_for) {
+        finished.clear();
+    }
     if let Some(setting) = finished.iter().find_map(|result| result.differs_from(&config.info)) {
         return Err(Failure::usage(format!(
             "--resume: {} was made with another `{setting}`; give the same options, or another --output-dir",
@@ -113,17 +121,19 @@ pub(super) fn resume(config: &mut Config, upgrade: Upgrade) -> Result<Vec<StepRe
     }
     if let Some(first) = finished.first() {
         config.info.begun.clone_from(&first.run.begun);
+        config.info.invocation.clone_from(&first.run.invocation);
     }
     // A rate that was cut short may be of a later bench than those that are kept, and would be taken for this one's.
-    let discard = |rate: &Rate| Files::new(directory, *rate, 1).discard_partial();
-    config.rates.iter().try_for_each(discard).map_err(BenchError::Results)?;
+    discard_interrupted(directory).map_err(BenchError::Results)?;
     let mut versions = finished.iter().map(|result| &result.run.version);
     if let Some(version) = versions.find(|version| **version != config.info.version) {
         console::warn(&format!(
             "--resume keeps rates that s3mq {version} measured; leave it out to measure all with this version"
         ));
     }
-    let whole = finished.into_iter().filter(|result| result.has_its_files(config.output.raw_output));
+    let whole = finished
+        .into_iter()
+        .filter(|result| !is_asked_for(result) || result.has_its_files(config.output.raw_output));
     let steps: Vec<_> = whole.map(|result| result.result).collect();
     config.rates.retain(|rate| !steps.iter().any(|step| step.rate == *rate));
     say(&format!("{} rates are finished, {} are left", steps.len(), config.rates.len()));

@@ -6,6 +6,7 @@ mod calibration;
 pub(crate) mod clock;
 mod commits;
 mod confidence;
+mod directories;
 mod groups;
 mod interruption;
 mod pauses;

@@ -4,7 +4,7 @@
 use std::cmp::Ordering;
 
 use super::runs::refuse_lossy;
-use super::{Config, Session};
+use super::{Config, PreviousResults, Session};
 use crate::analysis::{
     Decision, Deployment, Kind, ResultSet, RunContext, cheapest, decision, expense, interval_name,
 };
@@ -31,7 +31,8 @@ pub(crate) async fn run(
             }
         }
     }
-    session.earlier.add_all(&session.output_dir);
+    let configs = Vec::from_iter(tried.iter().map(|one| one.config.clone()));
+    session.earlier = PreviousResults::all(&session.output_dir, &configs)?;
     let ran = async {
         for one in &mut tried {
             one.run(session).await?;
@@ -125,7 +126,8 @@ async fn confirm(session: &mut Session, tried: &mut [Candidate], max: Seconds) -
                 run.group_commit = one.config.info.run.group_commit;
                 run.limit_duration(max);
             })?;
-            one.config.info = RunInfo { until_decided: true, ..longer.info };
+            let invocation = one.config.info.invocation.take();
+            one.config.info = RunInfo { until_decided: true, invocation, ..longer.info };
             one.run(session).await?;
         }
         if one.step.as_ref().is_some_and(|step| context.is_met(step)) {

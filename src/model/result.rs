@@ -99,6 +99,22 @@ impl std::fmt::Display for Verdict {
     }
 }
 
+/// The command that made a result. A bench with `--resume` continues the invocation whose rates it keeps.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct Invocation {
+    /// Random, and the same in all results of the command.
+    pub(crate) id: String,
+    /// Higher than that of every result that was in the output directory before: the time as YYYYMMDDhhmmss, or more if
+    /// the clock was behind.
+    pub(crate) order: u64,
+    /// The subdirectory of `--output-dir` that the command made for this result.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) subdirectory: Option<String>,
+    /// The number of runs that `--repeat` asked for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) repeat: Option<u16>,
+}
+
 /// What all rates of a sweep have in common.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct RunInfo {
@@ -110,6 +126,9 @@ pub(crate) struct RunInfo {
     pub(crate) build_profile: String,
     /// When the sweep began (RFC 3339, UTC); empty if it resumes results that don't say.
     pub(crate) begun: String,
+    /// The command that made the result; older results lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) invocation: Option<Invocation>,
     /// The tags that the user gave.
     pub(crate) tags: BTreeMap<String, String>,
     /// The store in words, without secrets.

@@ -33,6 +33,7 @@ pub(crate) fn info_of(flags: &str) -> RunInfo {
         version: String::new(),
         build_profile: String::new(),
         begun: String::new(),
+        invocation: None,
         tags: Default::default(),
         store: String::new(),
         store_traits: Default::default(),

@@ -150,6 +150,7 @@ impl SetupArgs {
             deltalake_version: deltalake_version().to_owned(),
             build_profile: if cfg!(debug_assertions) { "debug" } else { "release" }.to_owned(),
             begun: now(),
+            invocation: None,
             tags: self.tags.iter().cloned().collect::<BTreeMap<_, _>>(),
             store: String::new(),
             store_traits: Default::default(),

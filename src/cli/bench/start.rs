@@ -6,6 +6,7 @@ use tokio_util::sync::CancellationToken;
 use super::embedded::InjectedBehavior;
 use super::setup::{Setup, SetupArgs, price, traits_of};
 use crate::analysis::Assertion;
+use crate::analysis::ownership::next_invocation;
 use crate::bench::{Config, Console, PreviousResults, Session, Side};
 use crate::cli::VERSION;
 use crate::cli::storage::connect;
@@ -32,13 +33,14 @@ impl Setup {
     /// Fails if the embedded store would not have enough memory for `rates`.
     pub(in crate::cli) async fn start(self, rates: &[Rate]) -> Result<Session, Failure> {
         self.warn_of_repeated_rows(rates);
-        let Self { args, info, injected, prices } = self;
+        let Self { args, mut info, injected, prices } = self;
         let (cluster, remote) = (args.transport.cluster()?, args.remote_store(rates)?);
         let output_dir = &args.output.output_dir;
         prepare_directory(output_dir)
             .map_err(|error| Failure::usage(format!("cannot write results to --output-dir: {error}")))?;
         let results_lock = lock_directory(output_dir)
             .map_err(|error| Failure::runtime(format!("cannot use --output-dir: {error}")))?;
+        info.invocation = Some(next_invocation(output_dir, &info.begun));
         if args.fleet.run.is_none() {
             enough_files(&info.run)?;
         }
