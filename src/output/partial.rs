@@ -6,6 +6,7 @@
 use std::ffi::OsString;
 use std::fs::{self, File, TryLockError};
 use std::io::{self, BufWriter, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 /// A file that is written as `NAME.partial` and renamed to `NAME` when it is finished. If it is dropped before that, the
@@ -21,14 +22,15 @@ impl PartialFile {
     /// Creates the partial file, and replaces an older one.
     ///
     /// # Errors
-    /// When it can't be created, or `target` is a directory.
+    /// When it can't be created, another writer has it open, or `target` is a directory.
     pub fn create(target: &Path) -> io::Result<Self> {
         if target.is_dir() {
             return Err(named(target, &io::ErrorKind::IsADirectory.into()));
         }
         let is_in_place = is_written_in_place(target);
         let written = if is_in_place { target.to_owned() } else { partial_name(target) };
-        let file = File::create(&written).map_err(|error| named(&written, &error))?;
+        let opened = if is_in_place { File::create(&written) } else { create_locked(&written) };
+        let file = opened.map_err(|error| named(&written, &error))?;
         Ok(Self { writer: BufWriter::with_capacity(256 << 10, file), target: target.to_owned(), is_in_place })
     }
 
@@ -63,6 +65,24 @@ impl Write for PartialFile {
     fn flush(&mut self) -> io::Result<()> {
         self.writer.flush().map_err(|error| named(&self.target, &error))
     }
+}
+
+/// Creates or empties a file, and keeps other writers out of it until it is closed.
+fn create_locked(path: &Path) -> io::Result<File> {
+    if path.is_symlink() {
+        fs::remove_file(path)?;
+    }
+    let file = File::options().write(true).create(true).truncate(false).open(path)?;
+    // Some file systems have no locks. The file is then written without one.
+    let is_held = matches!(file.try_lock(), Err(TryLockError::WouldBlock));
+    // Between the opening and the locking, another writer may have finished this file and renamed it.
+    let inode = file.metadata()?.ino();
+    if is_held || !fs::metadata(path).is_ok_and(|named| named.ino() == inode) {
+        let held = "it is being written already; give each output a path of its own";
+        return Err(io::Error::new(io::ErrorKind::ResourceBusy, held));
+    }
+    file.set_len(0)?;
+    Ok(file)
 }
 
 /// Creates a directory for results and proves that files can be written there.
@@ -207,5 +227,27 @@ mod tests {
         fs::write(&file, b"").unwrap();
         let error = prepare_directory(&file.join("results")).unwrap_err();
         assert!(error.to_string().contains("file"), "{error}");
+    }
+
+    #[test]
+    fn a_second_writer_is_refused_and_changes_nothing() {
+        let directory = tempfile::tempdir().unwrap();
+        let target = directory.path().join("result.csv");
+        fs::write(partial_name(&target), b"left by a killed process").unwrap();
+        let mut first = PartialFile::create(&target).unwrap();
+        first.write_all(b"rows").and_then(|()| first.flush()).unwrap();
+        assert_eq!(PartialFile::create(&target).unwrap_err().kind(), io::ErrorKind::ResourceBusy);
+        first.finish().unwrap();
+        assert_eq!(fs::read(&target).unwrap(), b"rows");
+    }
+
+    #[test]
+    fn a_partial_file_is_not_written_through_a_link() {
+        let directory = tempfile::tempdir().unwrap();
+        let [target, other] = ["result.csv", "other"].map(|name| directory.path().join(name));
+        fs::write(&other, b"mine").unwrap();
+        std::os::unix::fs::symlink(&other, partial_name(&target)).unwrap();
+        PartialFile::write_whole(&target, b"rows").unwrap();
+        assert_eq!([target, other].map(|file| fs::read(file).unwrap()), [b"rows", b"mine"]);
     }
 }
