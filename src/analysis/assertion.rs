@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use super::figure::{Figure, Unit, latency};
+use super::figure::{Figure, SENT_NOT_CARRIED, Unit, latency};
 use crate::measure::{Bounds, Percentiles};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
@@ -243,9 +243,8 @@ impl Assertion {
             let why = verdict.reasons.first().map_or_else(String::new, |reason| format!(": {reason}"));
             return (verdict.outcome != Outcome::Sustained).then(|| format!("it is {verdict}{why}"));
         };
-        // The figures leave out the messages that did not arrive, so they may look too good.
-        if step.verdict.outcome == Outcome::Collapsed {
-            return Some("the rate collapsed, and its figures are of a part of the messages".to_owned());
+        if let Some(gap) = figure.gap(step) {
+            return Some(format!("{gap}, so the figure is of a part of the messages"));
         }
         let value = match figure.value(step) {
             Ok(value) => value,
@@ -300,6 +299,23 @@ pub(crate) fn failed(assertions: &[Assertion], steps: &[StepReport]) -> Vec<Stri
         failures.map(|failure| format!("rate {}: {failure}", step.rate)).collect::<Vec<_>>()
     };
     steps.iter().flat_map(of_step).collect()
+}
+
+/// A warning if a rate passes a limit of `achieved`, and the whole objective, although it isn't sustained.
+pub(crate) fn misleading_pass(objective: &[Assertion], step: &StepReport) -> Option<String> {
+    let limits_achieved = |one: &Assertion| {
+        one.applies_to(Some(step.rate))
+            && matches!(one.wanted, Condition::Limit { figure: Figure::Achieved, .. })
+    };
+    let passes = objective.iter().all(|one| one.failure(step).is_none());
+    (passes && step.verdict.outcome != Outcome::Sustained && objective.iter().any(limits_achieved)).then(
+        || {
+            format!(
+                "rate {} passes although it is {}: {SENT_NOT_CARRIED}; add --assert sustained",
+                step.rate, step.verdict
+            )
+        },
+    )
 }
 
 #[cfg(test)]
@@ -429,5 +445,16 @@ mod tests {
         assert_eq!(check("1000:p95<1s"), Ok(()));
         assert!(check("2000:p99<1s").unwrap_err().contains("none of the rates"));
         assert!(check("p99.9<1s").unwrap_err().contains("--percentiles 50,75,85,95,99,99.9"));
+    }
+
+    #[test]
+    fn achieved_passes_with_a_warning_where_the_store_fell_behind() {
+        let (mut step, objective) =
+            (step(1_000, 5_000), ["achieved>990".parse().unwrap(), Assertion::SUSTAINED]);
+        step.producer.achieved_rate = Some(1_000.0);
+        assert_eq!(misleading_pass(&objective[..1], &step), None);
+        step.verdict.outcome = Outcome::Degrading;
+        assert!(misleading_pass(&objective[..1], &step).unwrap().contains("counts what was sent"));
+        assert_eq!(misleading_pass(&objective, &step), None);
     }
 }

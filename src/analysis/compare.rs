@@ -1,9 +1,12 @@
 //! Two sets of runs compared, rate by rate and figure by figure.
 
+mod gate;
+mod ranks;
+#[cfg(test)]
+mod tests;
+
 use std::collections::BTreeSet;
-use std::fmt;
 use std::path::{Path, PathBuf};
-use std::str::FromStr;
 
 use strum::Display;
 
@@ -11,9 +14,10 @@ use super::figure::{Figure, Unit};
 use super::settings::later_kafka_defaults;
 use super::welch::{LEVEL, LogRatio, MIN_RUNS, holm};
 use super::{RateResult, RunDirectories, Settings, Sweep, Upgrade, differing};
-use crate::measure::Percentiles;
 use crate::model::result::{Outcome, RunInfo};
 use crate::model::units::Rate;
+
+pub(crate) use gate::Limit;
 
 /// The figures that are compared for each rate.
 const FIGURES: [Figure; 4] =
@@ -101,6 +105,21 @@ impl RunSet {
 
     fn rates(&self) -> BTreeSet<Rate> {
         self.runs.iter().flatten().map(|result| result.result.rate).collect()
+    }
+
+    /// A line for each rate at which runs were lossy.
+    fn losses(&self) -> Vec<String> {
+        let at_rate = |rate| {
+            let runs = self.at_rate(rate);
+            let lossy = runs.iter().filter(|run| run.result.verdict.outcome == Outcome::Lossy).count();
+            (lossy > 0).then(|| {
+                format!(
+                    "rate {rate}: {lossy} of {} new runs lost, duplicated or reordered messages",
+                    runs.len()
+                )
+            })
+        };
+        self.rates().into_iter().filter_map(at_rate).collect()
     }
 
     /// When the first and the last of its runs began, as text that sorts by time.
@@ -197,7 +216,10 @@ impl Row {
 }
 
 /// The comparison of two sets.
+#[derive(Default)]
 pub(crate) struct Comparison {
+    /// The rates at which the second set was lossy, which outweigh all else.
+    pub(crate) losses: Vec<String>,
     pub(crate) rows: Vec<Row>,
     pub(crate) notes: Vec<String>,
     /// The limits of `--fail-on` that the second set exceeds, or that can't be checked.
@@ -210,13 +232,11 @@ impl Comparison {
     /// # Errors
     /// When they have no rate in common, on one line.
     pub(crate) fn new(before: &RunSet, after: &RunSet, limits: &[Limit]) -> Result<Self, String> {
-        let mut comparison = Self { rows: Vec::new(), notes: notes(before, after), failures: Vec::new() };
-        let mut ratios = Vec::new();
+        let mut comparison = Self { losses: after.losses(), notes: notes(before, after), ..Self::default() };
         for rate in before.rates() {
             let sides = [before, after].map(|set| set.at_rate(rate));
             if sides[1].is_empty() {
                 comparison.notes.push(format!("rate {rate} is in the first set alone"));
-                comparison.failures.extend((!limits.is_empty()).then(|| format!("rate {rate} was not run")));
                 continue;
             }
             let discoveries = sides.iter().flatten().filter_map(|run| run.result.consumer.discovery.as_ref());
@@ -233,39 +253,16 @@ impl Comparison {
                 ));
             }
             let has_enough = sides.iter().all(|runs| runs.len() >= MIN_RUNS);
-            let sustained = Sustained::new(&sides);
-            comparison.rows.extend(sustained.row(rate, has_enough));
+            comparison.rows.extend(Sustained::new(&sides).row(rate, has_enough));
             for figure in FIGURES {
                 comparison.add(rate, figure, &sides, has_enough);
-            }
-            // A rate that no run of the first set sustained can't become worse.
-            for limit in limits.iter().filter(|_| sustained.0[0].0 > 0) {
-                let what = format!("rate {rate}: {limit}");
-                match values(limit.figure, &sides) {
-                    Ok(values)
-                        if has_enough
-                            && clock_share(limit.figure, &sides, &values) > limit.headroom(&values).abs() =>
-                    {
-                        comparison.failures.push(format!("{what}: the hosts' clocks leave it open"));
-                    }
-                    Ok([before, after]) if has_enough => {
-                        ratios.extend(LogRatio::new(&before, &after).map(|ratio| (*limit, ratio, what)));
-                    }
-                    Ok(_) => comparison.failures.push(format!("{what}: there are too few runs to tell")),
-                    Err(why) => comparison.failures.push(format!("{what}: it can't be told: {why}")),
-                }
             }
         }
         if comparison.rows.is_empty() {
             return Err("the two sets have no rate in common".to_owned());
         }
         comparison.find_differences();
-        let p_values: Vec<_> = ratios.iter().map(|(limit, ratio, _)| limit.p_value(ratio)).collect();
-        for ((_, ratio, what), p) in ratios.iter().zip(holm(&p_values)) {
-            if p < LEVEL {
-                comparison.failures.push(format!("{what}: it is {}", percent(ratio.ratio())));
-            }
-        }
+        comparison.check(before, after, limits);
         Ok(comparison)
     }
 
@@ -321,11 +318,16 @@ impl Comparison {
             (!names.is_empty()).then(|| format!("{finding} in {}", names.join(", ")))
         });
         match changes.collect::<Vec<_>>().join(", but ") {
+            _ if !self.losses.is_empty() => {
+                format!("In {after}, messages were lost, duplicated or reordered.")
+            }
+            _ if !self.failures.is_empty() && self.found(Finding::Worse).next().is_none() => {
+                format!("Compared with {before}, {after} fails a limit.")
+            }
             changes if !changes.is_empty() => format!("Compared with {before}, {after} is {changes}."),
             _ if self.found(Finding::TooFewRuns).next().is_some() => {
                 format!("Too few runs to compare {after} with {before}.")
             }
-            _ if !self.failures.is_empty() => format!("Compared with {before}, {after} fails a limit."),
             _ => format!("No significant difference between {before} and {after}."),
         }
     }
@@ -355,8 +357,8 @@ fn percent(ratio: f64) -> String {
 fn values(figure: Figure, sides: &[Vec<&RateResult>; 2]) -> Result<[Vec<f64>; 2], String> {
     let has_bills = sides.iter().flatten().all(|run| run.result.bill.is_some());
     let of_run = |result: &&RateResult| {
-        if result.result.verdict.outcome == Outcome::Collapsed {
-            return Err("the rate collapsed in a run".to_owned());
+        if let Some(gap) = figure.gap(&result.result) {
+            return Err(format!("{gap} in a run"));
         }
         let mut value = figure.value(&result.result)?;
         if figure == Figure::Cost && !has_bills {
@@ -444,97 +446,4 @@ fn notes(before: &RunSet, after: &RunSet) -> Vec<String> {
         notes.push(format!("only the second set has the rate {new}"));
     }
     notes
-}
-
-/// A limit of `--fail-on`: `p99>10%` fails if p99 is worse by more than 10 %.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) struct Limit {
-    figure: Figure,
-    share: f64,
-}
-
-impl FromStr for Limit {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let (figure, limit) = text
-            .split_once('>')
-            .ok_or("must be a figure and by how much it may be worse, such as p99>10%")?;
-        let figure: Figure = figure.trim().parse()?;
-        if figure.unit() == Unit::Messages {
-            return Err(format!("{figure} has no ratio to compare; --assert holds it against a limit"));
-        }
-        let percent = limit.trim().strip_suffix('%').and_then(|number| number.trim_end().parse::<f64>().ok());
-        let most = if figure.is_better_higher() { 100.0 } else { f64::MAX };
-        match percent {
-            Some(percent) if (0.0..most).contains(&percent) => Ok(Self { figure, share: percent / 100.0 }),
-            _ => {
-                Err(format!("`{}` is no percentage that {figure} can be worse by, such as 10%", limit.trim()))
-            }
-        }
-    }
-}
-
-impl fmt::Display for Limit {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} may be worse by {} %", self.figure, (self.share * 1e4).round() / 100.0)
-    }
-}
-
-impl Limit {
-    /// By how much more a latency could grow, relative to the first set.
-    fn headroom(&self, [before, after]: &[Vec<f64>; 2]) -> f64 {
-        1.0 + self.share - geometric_mean(after) / geometric_mean(before)
-    }
-
-    /// The p-value of the hypothesis that the figure is no worse than allowed.
-    fn p_value(&self, ratio: &LogRatio) -> f64 {
-        match self.figure.is_better_higher() {
-            true => ratio.p_value_below(1.0 - self.share),
-            false => ratio.p_value_above(1.0 + self.share),
-        }
-    }
-
-    /// Refuses limits if a set has too few runs to check them.
-    ///
-    /// # Errors
-    /// What is missing, on one line.
-    pub(crate) fn check(limits: &[Self], runs: [usize; 2]) -> Result<(), String> {
-        let fewest = runs.into_iter().min().unwrap_or(0);
-        if limits.is_empty() || fewest >= MIN_RUNS {
-            return Ok(());
-        }
-        Err(format!("--fail-on needs at least {MIN_RUNS} runs a side to tell, and there are {fewest}"))
-    }
-
-    /// Whether the limit is for a percentile that isn't among `percentiles`.
-    pub(crate) fn lacks(&self, percentiles: &Percentiles) -> bool {
-        matches!(self.figure, Figure::Percentile(one) if !percentiles.iter().any(|chosen| chosen == one))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::analysis::fixtures::costing;
-    use crate::model::bill::Bill;
-    use crate::model::result::StepReport;
-    use crate::model::tests::info_of;
-
-    #[test]
-    fn runs_are_compared_by_the_costs_that_all_of_them_have() {
-        let set = |bill_usd: Option<f64>| {
-            let bill = bill_usd.map(|usd_per_month| Bill { usd_per_month, ..Bill::default() });
-            let result = StepReport { bill, ..costing(100.0) };
-            let rate =
-                RateResult { run: info_of(""), result, missing: Default::default(), file: PathBuf::new() };
-            RunSet { runs: vec![vec![rate]], ..RunSet::default() }
-        };
-        for (before, costs) in [(None, ["$100.00", "$100.00"]), (Some(110.0), ["$110.00", "$120.00"])] {
-            let comparison = Comparison::new(&set(before), &set(Some(120.0)), &[]).unwrap();
-            let row = comparison.rows.iter().find(|row| row.figure == Some(Figure::Cost)).unwrap();
-            assert_eq!([&row.before, &row.after], costs);
-            assert_eq!(comparison.notes.concat().contains("older results lack"), before.is_none());
-        }
-    }
 }

@@ -4,8 +4,11 @@ use std::fmt;
 use std::str::FromStr;
 
 use crate::measure::ChosenPercentile;
-use crate::model::result::StepReport;
+use crate::model::result::{Outcome, StepReport};
 use crate::model::units::{Rate, Seconds, grouped};
+
+/// The warning for a limit of `achieved` at a rate that isn't sustained.
+pub(super) const SENT_NOT_CARRIED: &str = "`achieved` counts what was sent, not what the store carried";
 
 /// A figure of a rate.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -80,6 +83,20 @@ impl Figure {
     /// Whether a higher value is better.
     pub(super) fn is_better_higher(self) -> bool {
         self == Self::Achieved
+    }
+
+    /// Why the figure leaves out some of a rate's messages. It may then look too good, so no gate goes by it.
+    pub(super) fn gap(self, step: &StepReport) -> Option<&'static str> {
+        let is_behind = step.consumer.pause.as_ref().is_some_and(|pause| pause.caught_up_seconds.is_none());
+        match step.verdict.outcome {
+            Outcome::Collapsed => Some("the rate collapsed"),
+            Outcome::Lossy if self.unit() != Unit::Messages => {
+                Some("messages were lost, duplicated or reordered")
+            }
+            _ if self.unit() != Unit::Seconds || step.producer.interrupted => None,
+            Outcome::Degrading if step.unsent > 0 => Some("a producer gave up"),
+            _ => is_behind.then_some("the paused consumer never caught up"),
+        }
     }
 
     /// Its value in its unit, or why there is no meaningful one.

@@ -55,6 +55,14 @@ impl Sweep {
         &self.rates[0].result
     }
 
+    /// Its kind when it stands alone: a sweep, or a search for the capacity.
+    fn kind(&self) -> Result<Kind, String> {
+        let attempts = self.rates[0].file.parent().map(Attempt::read_all).transpose()?.unwrap_or_default();
+        // A later bench may have replaced the results of a search.
+        let is_search = self.steps().all(|step| attempts.iter().any(|attempt| attempt.is_of(step)));
+        Ok(if is_search { Kind::Capacity(Search::replay(&attempts)) } else { Kind::Sweep })
+    }
+
     pub(super) fn side(&self, name: Option<String>) -> Side<'_> {
         Side { name, steps: self.steps().collect(), context: &self.context }
     }
@@ -98,12 +106,7 @@ impl Kind {
             && intervals.len() == sweeps.len()
             && are_alike(sweeps, Settings::retain_untuned);
         Ok(match (sets, sweeps) {
-            ([set], [sweep]) => {
-                let attempts = Attempt::read_all(&set[0])?;
-                // A later bench may have replaced the results of a search.
-                let is_search = sweep.steps().all(|step| attempts.iter().any(|attempt| attempt.is_of(step)));
-                if is_search { Self::Capacity(Search::replay(&attempts)) } else { Self::Sweep }
-            }
+            (_, [sweep]) => sweep.kind()?,
             (_, [a, b])
                 if a.first().transport != b.first().transport
                     && has_one_objective
@@ -221,8 +224,13 @@ impl ResultSet {
                 .or_else(|| Answer::side_by_side(sweeps, &sides)),
             Kind::SideBySide => Answer::side_by_side(sweeps, &sides),
         });
-        let answer = answer.map(|answer| answer.completed(&sides, heading, self.is_partial));
-        answer.ok_or_else(|| "there are no results of `s3mq bench`".to_owned())
+        let mut answer = answer.ok_or("there are no results of `s3mq bench`")?;
+        for (sweep, side) in sweeps.iter().zip(&sides).filter(|_| is_named) {
+            if matches!(sweep.kind()?, Kind::Capacity(Some(Found { is_confirmed: false, .. }))) {
+                answer.add_unconfirmed(side);
+            }
+        }
+        Ok(answer.completed(&sides, heading, self.is_partial))
     }
 }
 

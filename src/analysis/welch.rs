@@ -54,16 +54,6 @@ impl LogRatio {
         (2.0 * self.tail_probability(self.mean.abs() - margin.ln_1p())).min(1.0)
     }
 
-    /// The p-value of the hypothesis that the true ratio is at most `limit`. If it is small, the ratio is higher.
-    pub(crate) fn p_value_above(&self, limit: f64) -> f64 {
-        self.tail_probability(self.mean - limit.ln())
-    }
-
-    /// The p-value of the hypothesis that the true ratio is at least `limit`. If it is small, the ratio is lower.
-    pub(crate) fn p_value_below(&self, limit: f64) -> f64 {
-        self.tail_probability(limit.ln() - self.mean)
-    }
-
     fn tail_probability(&self, distance: f64) -> f64 {
         self.distribution().map_or(1.0, |t| t.sf(distance / self.standard_error))
     }
@@ -120,8 +110,6 @@ mod tests {
         close(ratio.interval()[0], EXPECTED[3]);
         close(ratio.interval()[1], EXPECTED[4]);
         assert!(ratio.p_value(0.05) > ratio.p_value(0.0) && ratio.p_value(0.2) == 1.0);
-        close(ratio.p_value_above(1.0) * 2.0, ratio.p_value(0.0));
-        close(ratio.p_value_above(1.0) + ratio.p_value_below(1.0), 1.0);
     }
 
     const EXPECTED: [f64; 5] = [1.117_055_450, 6.870_616_534, 0.003_502_122_7, 1.051_592_029, 1.186_594_082];

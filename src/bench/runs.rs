@@ -74,6 +74,9 @@ impl Runs {
     ) -> Result<(), Failure> {
         let mut failed = 0;
         for (run, steps) in names.zip(runs) {
+            for warning in steps.iter().filter_map(|step| analysis::misleading_pass(&self.objective, step)) {
+                console::warn(&format!("{run}{warning}"));
+            }
             for one in analysis::failed(&self.objective, steps) {
                 console::log(&format!("{run}{one}"));
                 failed += 1;

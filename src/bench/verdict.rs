@@ -8,7 +8,7 @@ use crate::model::events::{Consumed, ConsumerSummary, Produced, ProducerSummary}
 use crate::model::groups::{SubscriptionReport, loss_reason};
 use crate::model::lease::{LeaseLossCause, LostLease};
 use crate::model::result::{Outcome, Process, Verdict};
-use crate::model::units::Rate;
+use crate::model::units::{Rate, grouped};
 use crate::system::machine::ResourceUsage;
 
 /// The figures that a verdict is derived from.
@@ -50,6 +50,7 @@ pub(super) fn verdict(evidence: &Evidence<'_>) -> (Verdict, bool) {
     let of_lease =
         |consumer: &Process<Consumed>| Some(format!("the {} {}", consumer.name, lost_lease(consumer)?.loss));
     let mut reasons: Vec<_> = evidence.consumers.iter().filter_map(of_lease).collect();
+    reasons.extend(evidence.never_caught_up());
     let ProducerSummary { planned, committed, .. } = evidence.producer;
     let is_open = evidence.trend == Trend::Unknown && reasons.is_empty() && committed >= planned;
     if is_whole {
@@ -105,6 +106,17 @@ impl Evidence<'_> {
             _ => vec![self.shortfall(), self.lag(), self.too_short()],
         };
         reasons.into_iter().flatten().collect()
+    }
+
+    /// Neither the latencies nor the trend have what a consumer gets until it has caught up with its pause.
+    fn never_caught_up(&self) -> Option<String> {
+        let pause = self.consumer.pause.as_ref().filter(|pause| pause.caught_up_seconds.is_none())?;
+        (!self.producer.interrupted).then(|| {
+            format!(
+                "the paused consumer never caught up, so the latencies leave out its last {} messages",
+                grouped(pause.messages)
+            )
+        })
     }
 
     fn last_sending(&self) -> Option<&TimelineRow> {

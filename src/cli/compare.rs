@@ -30,7 +30,7 @@ pub(super) struct Args {
     after: String,
 
     /// Exit with code 4 if a figure of the second set is missing, or worse by more than this (significant at 5 %):
-    /// p99>10%. May be repeated
+    /// p99>10%. The code is 3 if that set lost messages. May be repeated
     #[arg(long, value_name = "FIGURE>PERCENT")]
     fail_on: Vec<Limit>,
 
@@ -86,7 +86,7 @@ fn compare(
     match comparison.failures.len() {
         0 => Ok(()),
         failed => Err(Failure {
-            exit: Exit::AssertionFailed,
+            exit: if comparison.losses.is_empty() { Exit::AssertionFailed } else { Exit::Lossy },
             message: format!("{failed} of the checks of --fail-on failed"),
         }),
     }

@@ -16,11 +16,14 @@ use super::failure::Failure;
 use super::{Cli, first_name, given_file};
 use crate::input;
 use crate::model::kafka::{Property, is_secret};
+use crate::output::console::warn;
 use s3mq_server::read_toml;
 
 const CONFIG: &str = "config";
 const PRINT_CONFIG: &str = "print-config";
 const KAFKA_CONFIG: &str = "kafka-config";
+/// The options whose conditions decide the exit code. A flag that overrides one silently would weaken a gate.
+const GATES: [&str; 3] = ["assert", "slo", "fail-on"];
 const HEADING: &str = "Configuration file";
 
 /// Whether a command has these options: those that run rates do, and `check`.
@@ -101,6 +104,12 @@ fn flags_of_file(
         let is_overridden =
             command.get_arguments().any(|other| is_given(given, other) && clash(option, other));
         if is_overridden && option.get_long() != Some(KAFKA_CONFIG) {
+            if let Some(gate) = option.get_long().filter(|long| GATES.contains(long)) {
+                warn(&format!(
+                    "--{gate} replaces the whole list `{name}` of {}; repeat the conditions that should still count",
+                    file.display()
+                ));
+            }
             continue;
         }
         let mut own =

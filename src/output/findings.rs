@@ -71,7 +71,8 @@ pub(super) fn comparison_rows(comparison: &Comparison) -> Vec<Row> {
 
 /// The table of a comparison, its notes and its verdict.
 pub(crate) fn render_comparison(comparison: &Comparison) -> String {
-    let mut text = aligned(comparison_rows(comparison).into_iter(), &["95 % interval"]);
+    let mut text = String::from_iter(comparison.losses.iter().map(|loss| format!("{loss}\n")));
+    text += &aligned(comparison_rows(comparison).into_iter(), &["95 % interval"]);
     text.extend(comparison.notes.iter().map(|note| format!("{note}\n")));
     text + &comparison.verdict("the first set", "the second")
 }

@@ -93,6 +93,10 @@ fn a_figure_missing_from_a_run_fails_the_gate() {
     change("after/3", "/result/verdict/outcome", "collapsed".into());
     let collapsed = compare("--fail-on p99>10%");
     collapsed.exits(4).check(collapsed.stderr.contains("the rate collapsed in a run"), "why");
+    change("after/3", "/result/verdict/outcome", "lossy".into());
+    let lossy = compare("--fail-on p99>10%");
+    lossy.exits(3).check(lossy.stdout.starts_with("rate 3000: 1 of 5 new runs lost"), "the loss isn't first");
+    compare("").exits(0);
     two_sets(&bench, 1.0);
     change("before/1", "/run/keys", 5.into());
     change("after/1", "/run/keys", 5.into());

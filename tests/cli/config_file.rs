@@ -161,3 +161,13 @@ fn a_bench_goes_on_where_it_was_interrupted() {
         s3mq(&format!("{sweep} --range-end 200 --resume --message-size 50")).in_directory_of(&first).run();
     other.exits(2).complains(&["--resume", "another `message_bytes`"]);
 }
+
+#[test]
+fn a_flag_that_replaces_the_conditions_of_a_file_gets_a_warning() {
+    for (flag, is_replaced) in [("--assert=lost=0", true), ("--slo=lost=0", false)] {
+        let plan = s3mq("plan --config bench.toml").arg(flag);
+        fs::write(plan.path("bench.toml"), FILE).unwrap();
+        let plan = plan.run();
+        plan.exits(0).check(plan.stderr.contains("replaces the whole list `assert`") == is_replaced, flag);
+    }
+}

@@ -131,7 +131,7 @@ mod tests {
             Kind::Failure(long("late")),
             Kind::Obstacle(long("stalled")),
         ]);
-        answer.add([Kind::Unconfirmed, Kind::TestServer, Kind::Failure("too slow".to_owned())]);
+        answer.add([Kind::TryTune, Kind::TestServer, Kind::Failure("too slow".to_owned())]);
         let Sentences { caveats, remarks, further } = answer.sentences();
         assert!(caveats.len() == 3 && remarks.concat().contains("would save"), "{caveats:?} {remarks:?}");
         let all = [caveats, remarks, further].concat();

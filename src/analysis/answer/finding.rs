@@ -20,6 +20,8 @@ pub(super) enum Kind {
     Loss(String),
     #[strum(message = "the run is too short", to_string = " {0}")]
     Doubt(Doubt),
+    #[strum(message = "the capacity is unconfirmed", to_string = ": no longer run has confirmed it")]
+    Unconfirmed,
     #[strum(
         message = "other programs overloaded this machine",
         to_string = "{including}, taking {percent:.0} % of its CPU; repeat the run"
@@ -55,8 +57,6 @@ pub(super) enum Kind {
     /// Why a capacity is only a lower bound.
     #[strum(to_string = "it may be higher: {0}")]
     AtLeast(&'static str),
-    #[strum(to_string = "no longer run has confirmed it")]
-    Unconfirmed,
     #[strum(to_string = "however, {0} messages/s pass")]
     HigherRatePasses(String),
     #[strum(transparent)]

@@ -87,6 +87,11 @@ impl Answer {
         Some(answer)
     }
 
+    /// Adds that no longer run has confirmed the capacity of one of several sides.
+    pub(in crate::analysis) fn add_unconfirmed(&mut self, side: &Side) {
+        self.findings.push(Finding::new(side.name.clone(), Kind::Unconfirmed));
+    }
+
     #[cfg(test)]
     pub(crate) fn from_steps(steps: &[&StepReport], context: &RunContext) -> Self {
         let side = Side { name: None, steps: steps.to_vec(), context };

@@ -141,6 +141,11 @@ fn every_kind_of_answer_is_short_whatever_went_wrong() {
                 assert_eq!(text.contains("partial"), study.is_partial, "{text}");
                 // A lossy rate is no longer degrading.
                 let is_lossy = study.sweeps[0].first().verdict.outcome == Outcome::Lossy;
+                assert_eq!(
+                    text.contains("unconfirmed"),
+                    matches!(study.kind, Kind::Capacity(_)) && !is_lossy,
+                    "{text}"
+                );
                 for (_, words) in
                     troubles.iter().filter(|(_, words)| is_of_store && !(is_lossy && *words == "degrading"))
                 {
