@@ -8,7 +8,6 @@ from .markdown import table
 from .run import Json, Run, output
 
 STORES = ("light", "medium", "heavy")
-ARRIVALS = ("uniform", "poisson", "burst")
 
 
 def measure(run: Run) -> Json:
@@ -35,10 +34,6 @@ def render(document: Json) -> list[str]:
             *(f"{row['right']} / {row['wrong']}, {row['median_seconds']} s" for row in auto),
         ]
 
-    def verdicts(arrival: str) -> list[str]:
-        found = [f"{row['found']:.1f} %" for row in rows("overload", arrival=arrival)]
-        return [arrival, *found, f"{max(row['worst'] for row in rows('healthy', arrival=arrival)):.1f} %"]
-
     columns = [
         "tail, commit interval",
         "true p99, ms",
@@ -47,8 +42,4 @@ def render(document: Json) -> list[str]:
         "`auto` right / wrong, median time: truth 15 % below the limit",
         "15 % above",
     ]
-    overloads = [f"carries {100 * row['carries']:.0f} %, {row['seconds']:.0f} s" for row in rows("overload")[:3]]
-    return [
-        table(columns, [setting(store, interval_ms) for store in STORES for interval_ms in (100, 500)]),
-        table(["`degrading` by the trend", *overloads, "healthy, worst setting"], map(verdicts, ARRIVALS)),
-    ]
+    return [table(columns, [setting(store, interval_ms) for store in STORES for interval_ms in (100, 500)])]

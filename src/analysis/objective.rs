@@ -32,12 +32,11 @@ impl RunContext {
         unmet(&self.objective, step).is_none()
     }
 
-    /// The same, as far as its run can tell. Without an objective, a rate is what it was measured to be.
+    /// The same, as far as its run can tell. A tentative verdict is undecided, with or without an objective.
     pub(crate) fn decision(&self, step: &StepReport) -> Decision {
         match self.is_met(step) {
             false if self.is_kafka_limited(step) || is_open(&self.objective, step) => Decision::Undecided,
-            true if self.objective.is_empty() => Decision::Met,
-            false if self.objective.is_empty() || step.verdict.outcome == Outcome::Lossy => Decision::Missed,
+            false if step.verdict.outcome == Outcome::Lossy => Decision::Missed,
             _ => decision(&self.objective, step),
         }
     }

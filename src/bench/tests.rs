@@ -17,6 +17,7 @@ mod services;
 mod stalls;
 mod sure;
 mod tables;
+mod verdicts;
 
 use std::sync::Arc;
 use std::time::Duration;

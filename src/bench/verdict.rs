@@ -96,9 +96,10 @@ impl Evidence<'_> {
     fn falling_behind(&self) -> Vec<String> {
         let reasons = match self.trend {
             Trend::Growing { slope, margin } => {
-                let [ms, margin_ms, percent] = [1e3 * slope, 1e3 * margin, 100.0 / (1.0 + slope)];
+                let [ms, percent] = [1e3 * slope, 100.0 / (1.0 + slope)];
+                let margin = margin.map(|margin| format!(" ± {:.0}", 1e3 * margin)).unwrap_or_default();
                 let growth = format!(
-                    "the backlog grows: the latency rises by {ms:.0} ± {margin_ms:.0} ms a second, so messages arrive at {percent:.0} % of the rate"
+                    "the backlog grows: the latency rises by {ms:.0}{margin} ms a second, so messages arrive at {percent:.0} % of the rate"
                 );
                 vec![self.shortfall(), Some(growth)]
             }
@@ -218,7 +219,7 @@ mod tests {
     use crate::model::role::Kind;
     use serde_json::{Value, json};
 
-    const GROWING: Trend = Trend::Growing { slope: 0.25, margin: 0.01 };
+    const GROWING: Trend = Trend::Growing { slope: 0.25, margin: Some(0.01) };
 
     fn latency(p99_us: u64) -> Value {
         json!({ "count": 1000, "min_us": 1, "mean_us": 50.0, "p50_us": 50, "p75_us": 75, "p85_us": 85, "p95_us": 95,

@@ -33,6 +33,12 @@ const BRIEF_SECONDS: f64 = 2.5;
 /// A line hardly feels a collapse at its end, so a last point that is this much later than the mean leaves the trend open.
 const LATE_END_SECONDS: f64 = 1.0;
 
+/// A climb lasts so long, and keeps the lateness this far above what a level trend allows.
+const MIN_CLIMB_SECONDS: f64 = 10.0;
+const CLIMB_HEIGHT_SECONDS: f64 = 1.0;
+/// One jump of the lateness can show as two rises, since a point may average commits from before and after it.
+const MIN_RISES: usize = 3;
+
 /// A commit, or the mean of several. Times are seconds since the clock anchor.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Commit {
@@ -62,10 +68,10 @@ impl Commit {
 /// What the commits of a run show.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Trend {
-    /// They come later by `slope` seconds a second, give or take `margin`.
+    /// They come later by `slope` seconds a second, give or take `margin` if a line fits them.
     Growing {
         slope: f64,
-        margin: f64,
+        margin: Option<f64>,
     },
     Level,
     /// The run is too short to tell.
@@ -119,7 +125,12 @@ impl Lateness {
     /// The trend of the worst of `all`, after a warm-up that ends at `warm`.
     pub(crate) fn trend(all: &[Self], warm: f64) -> Trend {
         let trends = all.iter().filter(|one| !one.points.is_empty());
-        let trends = trends.map(|one| one.own_trend(warm, all.len()));
+        let trends = trends.map(|one| match one.fitted_trend(warm, all.len()) {
+            Trend::Unknown => {
+                one.climb().map_or(Trend::Unknown, |slope| Trend::Growing { slope, margin: None })
+            }
+            trend => trend,
+        });
         let worse = |a, b| match (a, b) {
             (Trend::Level, _) | (Trend::Unknown, Trend::Growing { .. }) => b,
             _ => a,
@@ -127,8 +138,31 @@ impl Lateness {
         trends.reduce(worse).unwrap_or(Trend::Unknown)
     }
 
-    /// Its trend as one of `tested`, which share the error rate.
-    fn own_trend(&self, warm: f64, tested: usize) -> Trend {
+    /// The mean slope of a lateness that rose again and again, and stayed high for the whole second half of the run.
+    ///
+    /// A line fits a plain overload badly. Its batches grow, so there are few commits. Once they fill data files, several
+    /// uploads share the bandwidth and the lateness leaps; it falls again at the end, when no new upload joins them.
+    fn climb(&self) -> Option<f64> {
+        let points = self.points();
+        let [first, _, .., last] = &points[..] else { return None };
+        let (early, late) =
+            points.split_at(points.partition_point(|point| 2.0 * point.ready < first.ready + last.ready));
+        let base = early.iter().min_by(|a, b| a.lateness().total_cmp(&b.lateness()))?;
+        let above_level =
+            |from: &Commit, to: &Commit| to.lateness() - from.lateness() - LEVEL * (to.ready - from.ready);
+        let next_rise = |top: &&Commit| {
+            points.iter().find(|point| point.ready > top.ready && above_level(top, point) > 0.0)
+        };
+        let rises = std::iter::successors(Some(base), next_rise).count() - 1;
+        let seconds = last.ready - base.ready;
+        let climbs = seconds >= MIN_CLIMB_SECONDS
+            && rises >= MIN_RISES.min(points.len() - 1)
+            && late.iter().all(|point| above_level(base, point) > CLIMB_HEIGHT_SECONDS);
+        climbs.then(|| (last.lateness() - base.lateness()) / seconds)
+    }
+
+    /// Its trend by a line, as one of `tested`, which share the error rate.
+    fn fitted_trend(&self, warm: f64, tested: usize) -> Trend {
         let points = self.independent_points(warm);
         let t =
             StudentsT::new(0.0, 1.0, points.len() as f64 - 2.0).ok().filter(|_| points.len() >= MIN_POINTS);
@@ -147,7 +181,7 @@ impl Lateness {
             && (seconds >= BRIEF_SECONDS || is_always_above(self.interval_seconds));
         let mean = points.iter().map(Commit::lateness).sum::<f64>() / points.len() as f64;
         if slope - margin > GROWING && is_plausible {
-            Trend::Growing { slope, margin }
+            Trend::Growing { slope, margin: Some(margin) }
         } else if slope + margin < LEVEL && last.lateness() < mean + LATE_END_SECONDS {
             Trend::Level
         } else {
@@ -280,5 +314,18 @@ mod tests {
         let behind = run(50_000, |second| 0.02 * second);
         assert!(behind.points.len() <= MAX_POINTS);
         assert!(matches!(Lateness::trend(&[short, behind, level], 0.0), Trend::Growing { .. }));
+    }
+
+    #[test]
+    fn a_climb_that_bends_is_growth_and_one_jump_is_no_climb() {
+        let bent = run(60, |second| 2.0 + (0.5 * second).min(24.0 - 0.2 * second));
+        assert_eq!(bent.fitted_trend(6.0, 1), Trend::Unknown);
+        assert!(matches!(Lateness::trend(&[bent], 6.0), Trend::Growing { .. }));
+        for jump in (2..60).map(f64::from) {
+            for recovery in [0.0, 0.1] {
+                let late = |second| if second < jump { 0.1 } else { 20.0 - recovery * (second - jump) };
+                assert_eq!(run(60, late).climb(), None, "at {jump} s");
+            }
+        }
     }
 }

@@ -61,8 +61,10 @@ fn the_capacity_is_the_highest_rate_that_meets_the_objective() {
         .in_directory_of(&bounded)
         .run()
         .exits(0);
-    bounded
-        .check(report().exits(0).verdict().starts_with("the embedded store"), "a later bench is no search");
+    bounded.check(
+        report().exits(0).verdict().starts_with("undecided: the embedded store"),
+        "a later bench is no search",
+    );
 
     // Half of the messages wait for longer than this, whatever the store does.
     s3mq("capacity --slo p50<500ms").run().refuses(&["--slo", "--commit-interval"]);

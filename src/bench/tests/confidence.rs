@@ -1,4 +1,4 @@
-//! Calibrates the confidence intervals, `--duration auto` and the verdict's trend: the bench's own code judges seeded runs of
+//! Calibrates the confidence intervals and `--duration auto`: the bench's own code judges seeded runs of
 //! a model of the pipeline, whose truth is known. The real roles would take hours for as many runs.
 //!
 //! The tests run the hardest rows. With `S3MQ_CALIBRATION=FILE`, they run all, and append them to that file.
@@ -21,7 +21,6 @@ use crate::model::workload::{Arrival, Arrivals, Share};
 const SEEDS: u64 = 100;
 const RATE: f64 = 100.0;
 const WARMUP_SECONDS: f64 = 3.0;
-const ARRIVALS: [Arrival; 3] = [Arrival::Uniform, Arrival::Poisson, Arrival::Burst];
 
 /// The p50 and p99 of a store's requests, in milliseconds. Their times are log-normal, as those of a store model.
 #[derive(Clone, Copy)]
@@ -29,25 +28,19 @@ struct Store {
     name: &'static str,
     get: [f64; 2],
     put: [f64; 2],
-    /// The share of the rate that its bandwidth carries.
-    carries: f64,
 }
 
-const LIGHT: Store = Store { name: "light", get: [26.8, 113.0], put: [30.0, 88.0], carries: f64::INFINITY };
-const MEDIUM: Store = Store { name: "medium", get: [26.8, 80.0], put: [70.0, 200.0], ..LIGHT };
-const HEAVY: Store = Store { name: "heavy", get: [30.0, 250.0], put: [60.0, 600.0], ..LIGHT };
-const STEADY: Store = Store { name: "steady", get: [1.0, 3.0], put: [1.0, 3.0], ..LIGHT };
+const LIGHT: Store = Store { name: "light", get: [26.8, 113.0], put: [30.0, 88.0] };
+const MEDIUM: Store = Store { name: "medium", get: [26.8, 80.0], put: [70.0, 200.0] };
+const HEAVY: Store = Store { name: "heavy", get: [30.0, 250.0], put: [60.0, 600.0] };
 
 /// One producer and one consumer. A batch is closed when its interval is over and the one before is being committed, commits
 /// follow each other, slow GETs and data PUTs are hedged, and messages are delivered in order. Times are in seconds.
 struct Pipeline {
     store: Store,
     interval: f64,
-    /// How long before the start the first commit interval begins.
-    offset: f64,
     arrivals: Arrivals,
     random: SmallRng,
-    commits: u64,
     /// When the last batch reached each step.
     closed: f64,
     committing: f64,
@@ -57,15 +50,13 @@ struct Pipeline {
 }
 
 impl Pipeline {
-    fn new(store: Store, interval: f64, arrival: Arrival, seconds: f64, seed: u64) -> Self {
+    fn new(store: Store, interval: f64, seconds: f64, seed: u64) -> Self {
         let messages = (RATE * seconds).round() as u64;
         Self {
             store,
             interval,
-            offset: Share::WHOLE.commit_offset_ns(arrival, (interval * 1e9) as u64) as f64 / 1e9,
-            arrivals: Arrivals::new(rate(), messages, arrival, seed, Share::WHOLE),
+            arrivals: Arrivals::new(rate(), messages, Arrival::Uniform, seed, Share::WHOLE),
             random: SmallRng::seed_from_u64(!seed),
-            commits: 0,
             closed: 0.0,
             committing: 0.0,
             committed: 0.0,
@@ -83,13 +74,7 @@ impl Pipeline {
     }
 
     fn end_of_interval(&self, time: f64) -> f64 {
-        (((time + self.offset) / self.interval + 1e-6).floor() + 1.0) * self.interval - self.offset
-    }
-
-    /// The queue's pause between polls for a commit that it can't predict. It is short until it has seen three.
-    fn poll_pause(&self) -> f64 {
-        let least = 0.1 * self.interval;
-        if self.commits < 3 { least } else { 0.3_f64.clamp(least, 0.4 * self.interval) }
+        ((time / self.interval + 1e-6).floor() + 1.0) * self.interval
     }
 
     /// The due times of the next commit's messages, and the commit.
@@ -100,22 +85,15 @@ impl Pipeline {
         let due: Vec<_> =
             std::iter::from_fn(|| self.arrivals.take_due(until_us)).map(|due| due.us as f64 / 1e6).collect();
         let newest = *due.last()?;
-        // The last batch is closed at once, unless it is a burst.
-        let ready = if self.arrivals.is_over() && self.offset == 0.0 {
-            newest
-        } else {
-            self.closed.min(self.end_of_interval(newest))
-        };
-        let (Store { get, put, carries, .. }, messages) = (self.store, due.len() as f64);
-        let upload = self.hedged(put, (2.0 * at(put, P90)).max(0.1)) + messages / (carries * RATE);
+        // The last batch is closed at once.
+        let ready =
+            if self.arrivals.is_over() { newest } else { self.closed.min(self.end_of_interval(newest)) };
+        let (Store { get, put, .. }, messages) = (self.store, due.len() as f64);
+        let upload = self.hedged(put, (2.0 * at(put, P90)).max(0.1));
         self.committing = (ready.max(self.committing) + upload).max(self.committed);
         self.committed = self.committing + self.request(put);
         let hedge_get = at(get, P90).clamp(3.0 * at(get, 0.0), 5.0 * at(get, 0.0));
-        // Commits of an overloaded store come off the beat, and so wait for a poll.
-        let pause = self.poll_pause();
-        let unseen = if carries.is_finite() { self.random.random_range(0.0..pause) } else { 0.0 };
-        self.commits += 1;
-        self.found = self.found.max(self.committed + unseen) + self.hedged(get, hedge_get);
+        self.found = self.found.max(self.committed) + self.hedged(get, hedge_get);
         self.delivered = self.delivered.max(self.found).max(self.committed + self.hedged(get, hedge_get));
         Some((
             due,
@@ -151,7 +129,7 @@ impl Run {
     fn new(store: Store, interval: f64, seconds: f64, seed: u64) -> Self {
         let commit_interval = Duration::from_secs_f64(interval);
         Self {
-            pipeline: Pipeline::new(store, interval, Arrival::Uniform, WARMUP_SECONDS + seconds, seed),
+            pipeline: Pipeline::new(store, interval, WARMUP_SECONDS + seconds, seed),
             sections: Sections::new(commit_interval, false),
             lateness: Lateness::new(commit_interval, false),
             second: 0,
@@ -269,52 +247,5 @@ fn auto_decides_rightly() {
                 "right": right, "wrong": wrong, "median_seconds": runs[runs.len() / 2].1 });
             keep(&row, wrong <= 5 && (store.name != LIGHT.name || right >= 90));
         }
-    }
-}
-
-/// In how many of `seeds` runs the trend is growing, in percent.
-fn percent_growing(store: Store, interval: f64, arrival: Arrival, seconds: f64, seeds: u64) -> f64 {
-    let grows = |&seed: &u64| {
-        let mut pipeline = Pipeline::new(store, interval, arrival, seconds, seed);
-        let mut lateness = Lateness::new(Duration::from_secs_f64(interval), arrival != Arrival::Uniform);
-        std::iter::from_fn(|| pipeline.next()).for_each(|(_, commit)| lateness.add(commit));
-        matches!(Lateness::trend(&[lateness], seconds / 10.0), Trend::Growing { .. })
-    };
-    100.0 * (0..seeds).filter(grows).count() as f64 / seeds as f64
-}
-
-#[test]
-fn an_overload_is_found() {
-    for arrival in ARRIVALS {
-        // The batches grow, so five seconds make four commits.
-        for (carries, seconds) in [(0.85, 5.0), (0.85, 20.0), (0.95, 60.0)] {
-            let found = percent_growing(Store { carries, ..STEADY }, 1.0, arrival, seconds, 2 * SEEDS);
-            let row = json!({ "table": "overload", "arrival": arrival, "carries": carries, "seconds": seconds, "found": found });
-            keep(&row, found >= 90.0);
-        }
-    }
-}
-
-#[test]
-fn a_healthy_store_shows_no_growth() {
-    let (stores, seeds) =
-        if file().is_some() { (&[LIGHT, MEDIUM, HEAVY][..], 5 * SEEDS) } else { (&[HEAVY][..], SEEDS) };
-    for (&store, arrival) in stores.iter().flat_map(|store| ARRIVALS.map(|arrival| (store, arrival))) {
-        let runs = [
-            (0.1, 2.0),
-            (0.1, 5.0),
-            (0.1, 20.0),
-            (0.5, 2.0),
-            (0.5, 5.0),
-            (0.5, 20.0),
-            (0.5, 60.0),
-            (1.0, 5.0),
-            (1.0, 20.0),
-        ];
-        let wrong = runs.map(|(interval, seconds)| percent_growing(store, interval, arrival, seconds, seeds));
-        let (mean, worst) =
-            (wrong.iter().sum::<f64>() / runs.len() as f64, wrong.into_iter().fold(0.0, f64::max));
-        let row = json!({ "table": "healthy", "store": store.name, "arrival": arrival, "mean": mean, "worst": worst });
-        keep(&row, if file().is_some() { worst } else { mean } <= 1.0);
     }
 }

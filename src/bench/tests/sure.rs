@@ -32,7 +32,9 @@ fn a_run_of_two_commits_is_tentative_and_bounds_no_tail() {
         (&finished.summary["tentative"], finished.summary["p99_high"].is_null()),
         (&true.into(), true)
     );
-    for words in ["to show whether the backlog grows", "try --duration 5m", "~ too few commits"] {
+    for words in
+        ["Undecided: ", "to show whether the backlog grows", "try --duration 5m", "~ too few commits"]
+    {
         finished.says(words);
     }
 }

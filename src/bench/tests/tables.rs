@@ -30,7 +30,16 @@ impl Bench {
 
     /// For a long run whose requests count, and not its latencies.
     pub(super) fn in_long_steps(self) -> Self {
-        Self { step: 5 * clock::STEP, ..self }
+        self.in_steps_of(5 * clock::STEP)
+    }
+
+    pub(super) fn in_steps_of(self, step: Duration) -> Self {
+        Self { step, ..self }
+    }
+
+    /// Seeds the random draws of the fault rules.
+    pub(super) fn seeded(self, seed: usize) -> Self {
+        Self { rules: format!("seed = {seed}\n{}", self.rules), ..self }
     }
 
     /// Adds a fault rule. Its times count from about 50 ms before the first message is due.
