@@ -200,7 +200,7 @@ fn short_lines_with_many_nulls_are_sent_within_a_memory_cap() {
 
 #[test]
 fn thousands_of_sparse_columns_are_sent_within_a_memory_cap() {
-    for (kind, value) in [("long", "1"), ("string", "\"a\"")] {
+    for (kind, value) in [("long", "1"), ("double", "0.5"), ("string", "\"a\"")] {
         let lines = (0..400).map(|row| format!("{{\"c{}\":{value}}}\n", 15 * row)).collect();
         let sent = send_within(400, &Store::start(), &wide(6_000, kind), lines);
         sent.exits(0).check(sent.stderr.contains("committed: 400"), "all rows");

@@ -41,7 +41,8 @@ impl RowWriter {
         let leaves = ArrowSchemaConverter::new().convert(schema.arrow())?;
         for (index, leaf) in leaves.columns().iter().enumerate() {
             let path = leaf.path().clone();
-            if index >= DICTIONARY_COLUMNS {
+            // A dictionary of strings reserves nothing.
+            if index >= DICTIONARY_COLUMNS && leaf.physical_type() != Type::BYTE_ARRAY {
                 properties = properties.set_column_dictionary_enabled(path.clone(), false);
             }
             properties = match leaf.physical_type() {
