@@ -95,11 +95,13 @@ class Trial:
 
     def flow(self) -> None:
         """Sends for a while, and goes on until those messages have come."""
-        self.send_for(self.random.uniform(1, 3))
+        self.send_for(1)
         awaited, deadline = set(map(message, range(self.sent))), time.monotonic() + TIMEOUT_SECONDS
         while awaited := awaited - self.ledger().keys():
             require(time.monotonic() < deadline, f"{len(awaited):,} messages don't come, such as {min(awaited)}")
             self.send_for(0.5)
+        # Without this, a consumer that has just taken over would always be killed before its first save.
+        self.send_for(self.random.uniform(0, 3))
 
     def stop_oldest(self, how: signal.Signals) -> None:
         consumer = self.running.pop(0)
