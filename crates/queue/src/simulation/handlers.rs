@@ -1,5 +1,7 @@
 //! Handlers that back off, bury and seek, through the front door and on the paused clock.
 
+mod costs;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::*;

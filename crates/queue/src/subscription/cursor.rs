@@ -69,6 +69,9 @@ pub(super) struct SavedCursor {
     /// Acknowledged ones may lie between.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     deliveries: Vec<(Offset, Offset, u32)>,
+    /// How many earlier owners in a row may have crashed over the next messages. Releases up to 0.1.4 drop it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub crashes: Option<u32>,
 }
 
 impl Cursor {
@@ -151,12 +154,12 @@ impl Cursor {
         }
     }
 
-    /// Counts a second delivery of all messages before this offset that have one.
-    pub(super) fn count_again(&mut self, until: Offset) {
+    /// Counts so many deliveries for all messages before this offset that have one.
+    pub(super) fn count_again(&mut self, until: Offset, times: u32) {
         if until > 0 {
             let once = self.deliveries.overlapping(0..until).filter(|(_, times)| **times == 1);
             let once: Vec<_> = once.map(|(offsets, _)| offsets.clone()).collect();
-            once.into_iter().for_each(|offsets| self.deliveries.insert(offsets, 2));
+            once.into_iter().for_each(|offsets| self.deliveries.insert(offsets, times));
         }
     }
 
@@ -195,12 +198,12 @@ impl Cursor {
                 None => deliveries.push((after, offsets.end - offsets.start, *times)),
             }
         }
-        SavedCursor { mark_delete, read: Position::of(self.received), lengths, deliveries }
+        SavedCursor { mark_delete, read: Position::of(self.received), lengths, deliveries, crashes: None }
     }
 }
 
 impl From<&SavedCursor> for Cursor {
-    fn from(SavedCursor { mark_delete, read, lengths, deliveries }: &SavedCursor) -> Self {
+    fn from(SavedCursor { mark_delete, read, lengths, deliveries, .. }: &SavedCursor) -> Self {
         let mut cursor = Self::at(*mark_delete);
         let start = mark_delete.offset();
         let mut end = start;
@@ -317,7 +320,7 @@ mod tests {
         let expected = [(0, 1), (3, 1), (4, 2), (5, 1), (6, 0)];
         assert_eq!(counted(&cursor), expected);
         assert_eq!(counted(&convert_via_json(&cursor)), expected);
-        cursor.count_again(file(0..1).end);
+        cursor.count_again(file(0..1).end, 2);
         assert_eq!(counted(&cursor)[..3], [(0, 2), (3, 1), (4, 2)]);
     }
 

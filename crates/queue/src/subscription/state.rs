@@ -105,6 +105,15 @@ pub(super) struct SlotRecord {
     pub cursor: SavedCursor,
 }
 
+impl SlotRecord {
+    /// How many owners in a row may have crashed over the slot's next messages.
+    pub(super) fn crashes(&self) -> u32 {
+        let was_suspected = Some(self.cursor.mark_delete) < self.suspected_until;
+        let earlier = if was_suspected { self.cursor.crashes.unwrap_or(1) } else { 0 };
+        if self.was_left { earlier.saturating_add(1) } else { 0 }
+    }
+}
+
 /// How many streams have ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -17,6 +17,7 @@ mod key_order;
 mod redelivery;
 mod schedule;
 mod slots;
+mod suspicion;
 #[cfg(test)]
 mod tests;
 mod unsent;

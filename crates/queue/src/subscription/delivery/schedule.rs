@@ -1,6 +1,6 @@
 //! The state machine that decides what a consumer delivers next.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 use std::ops::Deref;
 use std::time::{Duration, SystemTime};
@@ -13,6 +13,7 @@ use super::attempts::{CloseReason, Isolation};
 use super::key_order::{KeyOrder, Turn};
 use super::redelivery::{Copies, RedeliveryQueue, Turns};
 use super::slots::Slots;
+use super::suspicion::Suspicion;
 use super::unsent::{Delivery, Unsent};
 use crate::consume::position::Position;
 use crate::consume::received::ReceivedBatch;
@@ -66,6 +67,7 @@ pub(in crate::subscription) struct Schedule {
     /// Messages to deliver next, once the rules for their attempt allow it.
     chosen: VecDeque<Messages>,
     isolation: Isolation,
+    suspicion: Suspicion,
     /// Refused messages wait here for their delay, and those that a handler has for the ack timeout.
     redelivery: RedeliveryQueue,
     turns: Turns,
@@ -99,6 +101,7 @@ impl Schedule {
             is_full: false,
             chosen: VecDeque::new(),
             isolation: Isolation::default(),
+            suspicion: Suspicion::default(),
             redelivery: RedeliveryQueue::default(),
             turns: Turns::default(),
             key_order: KeyOrder::default(),
@@ -115,7 +118,16 @@ impl Schedule {
     pub(crate) fn take<'a>(&mut self, slots: impl IntoIterator<Item = (&'a Slot, &'a SlotRecord)>) {
         for (slot, record) in slots {
             self.slots.take(*slot, record, self.options.max_redeliveries);
+            if record.was_left && self.options.max_redeliveries.is_some() {
+                self.suspicion =
+                    Suspicion::after(record.crashes().max(self.suspicion.crashes()), self.options.lease);
+            }
         }
+    }
+
+    /// The slots for the consumer's object.
+    pub(crate) fn save(&self, owner: Uuid) -> BTreeMap<Slot, SlotRecord> {
+        self.slots.records(owner, self.suspicion.crashes())
     }
 
     /// Follows an assignment: revokes the slots that others own or are to get, and takes those that are newly this
@@ -224,15 +236,13 @@ impl Schedule {
     }
 
     /// The step that the first chosen messages need; `None` if there are none.
-    ///
-    /// Deliveries are saved together with acknowledgements, so the last ones before a crash are missing. Therefore, with
-    /// `max_redeliveries`, the next consumer counts and saves its deliveries of suspected messages before it makes them.
     fn attempt(&mut self) -> Option<Step> {
         if let Some(limit) = self.options.max_redeliveries {
             // `deliver` would park them too, but only after they were isolated and counted.
             let mut chosen = mem::take(&mut self.chosen);
             self.park_held(&mut chosen, usize::MAX);
             self.chosen = chosen;
+            self.suspicion.saved();
             let next = self.chosen.front()?;
             if next.are_exhausted(limit) {
                 return Some(Step::Bury(self.take_exhausted(limit)));
@@ -243,7 +253,7 @@ impl Schedule {
                 }
                 let count = next.batch_limit(limit, self.options.max_entries);
                 let mut next = take_front(&mut self.chosen, count)?;
-                if self.slots.is_suspected(&next) {
+                if self.slots.is_suspected(&next) && self.suspicion.saves(&next) {
                     self.slots.count(&next);
                     next.is_counted = true;
                     self.chosen.push_front(next);

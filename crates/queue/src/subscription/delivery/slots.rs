@@ -64,15 +64,17 @@ impl OwnedSlot {
         self.is_revoked() && self.pending.is_empty()
     }
 
-    fn save(&self, owner: Uuid, is_closed: bool) -> SlotRecord {
+    fn save(&self, owner: Uuid, is_closed: bool, crashes: u32) -> SlotRecord {
         let is_given_back = is_closed || self.is_given_back();
+        let mut cursor = self.cursor.save();
+        cursor.crashes = self.suspected_until.map(|_| crashes);
         SlotRecord {
             generation: self.generation,
             owner: (!is_given_back).then_some(owner),
             next_owner: None,
             was_left: false,
             suspected_until: self.suspected_until,
-            cursor: self.cursor.save(),
+            cursor,
         }
     }
 }
@@ -91,11 +93,11 @@ impl Slots {
     /// Becomes the owner of a slot as its last owner left it.
     pub(super) fn take(&mut self, slot: Slot, record: &SlotRecord, max_redeliveries: Option<u32>) {
         let mut cursor = Cursor::from(&record.cursor);
-        // Two owners in a row crashed, and the first may not have saved its deliveries: count one more, unless that
-        // alone would make a message a dead letter.
-        let counts_it = record.was_left && max_redeliveries > Some(1);
-        if let Some(until) = record.suspected_until.filter(|_| counts_it) {
-            cursor.count_again(until.offset());
+        // Several owners in a row crashed, and the first two may not have saved their deliveries. These count too, as far as
+        // that leaves a message its last attempt.
+        let limit = max_redeliveries.filter(|limit| record.was_left && *limit > 1);
+        if let Some((until, limit)) = record.suspected_until.zip(limit) {
+            cursor.count_again(until.offset(), record.crashes().clamp(2, 3).min(limit));
         }
         let held = OwnedSlot {
             generation: record.generation,
@@ -382,8 +384,8 @@ impl Slots {
         given_back.map(|(slot, held)| (*slot, held.generation)).collect()
     }
 
-    /// The slots for the consumer's object. A revoked one is given back once nothing of it is pending.
-    pub(crate) fn save(&self, owner: Uuid) -> BTreeMap<Slot, SlotRecord> {
-        self.held.iter().map(|(slot, held)| (*slot, held.save(owner, self.is_closed))).collect()
+    /// A revoked slot is given back once nothing of it is pending.
+    pub(super) fn records(&self, owner: Uuid, crashes: u32) -> BTreeMap<Slot, SlotRecord> {
+        self.held.iter().map(|(slot, held)| (*slot, held.save(owner, self.is_closed, crashes))).collect()
     }
 }
