@@ -28,6 +28,16 @@ pub(crate) async fn last_transactions(
     version: u64,
     app_ids: HashSet<String>,
 ) -> Result<HashMap<String, i64>, CoreError> {
+    find_transactions(lake, version, app_ids.len(), move |app_id| app_ids.contains(app_id)).await
+}
+
+/// The same for the applications that are wanted. Stops reading once it has found `enough` of them.
+pub(crate) async fn find_transactions(
+    lake: &Lake,
+    version: u64,
+    enough: usize,
+    is_wanted: impl Fn(&str) -> bool + Send + 'static,
+) -> Result<HashMap<String, i64>, CoreError> {
     let place = lake.clone();
     let read = spawn_blocking(move || {
         let (table, engine) = (snapshot(&place, Some(version))?, engine(&place));
@@ -36,11 +46,11 @@ pub(crate) async fn last_transactions(
         for actions in table.log_segment().read_actions(&engine, LOG_TXN_SCHEMA.clone())? {
             let actions = actions?.actions.try_into_record_batch()?;
             for (app_id, version) in transactions(&actions).into_iter().flatten() {
-                if app_ids.contains(app_id) && !last.contains_key(app_id) {
+                if is_wanted(app_id) && !last.contains_key(app_id) {
                     last.insert(app_id.to_owned(), version);
                 }
             }
-            if last.len() == app_ids.len() {
+            if last.len() == enough {
                 break;
             }
         }
@@ -76,19 +86,54 @@ fn transactions(actions: &RecordBatch) -> Option<impl Iterator<Item = (&str, i64
 }
 
 /// Adds a file, given with its size and number of rows, and sets these versions. Fails with [`CoreError::TxnConflict`], and adds
-/// nothing, if another writer has set one of them since the committer's tip.
+/// nothing, if another writer has set one of them since the committer's tip. Returns its version, and the applications that
+/// other writers have set since that tip.
 pub(crate) async fn append_once(
     lake: &Lake,
     committer: &mut Committer,
     transactions: Vec<Txn>,
     file: (&str, u64, u64),
-) -> Result<u64, CoreError> {
+) -> Result<(u64, Vec<String>), CoreError> {
     let commit_id = random::id();
     let entry = commit_of_file(commit_id, lake.store().now_ms(), file);
     let (entry, mut last) = (Bytes::from(entry), HashMap::new());
-    let mut once =
+    let once =
         TxnProposal { lake, inner: Fixed { commit_id, entry }, transactions: &transactions, last: &mut last };
-    Ok(committer.commit_proposal(&mut once).await?.version)
+    let mut noting = Noting { once, app_ids: Vec::new() };
+    Ok((committer.commit_proposal(&mut noting).await?.version, noting.app_ids))
+}
+
+/// Notes the applications in the entries that a proposal passes.
+struct Noting<'a> {
+    once: TxnProposal<'a, Fixed>,
+    app_ids: Vec<String>,
+}
+
+impl Proposal for Noting<'_> {
+    type Error = CoreError;
+
+    fn commit_id(&self) -> Uuid {
+        self.once.commit_id()
+    }
+
+    fn entry(&self) -> Bytes {
+        self.once.entry()
+    }
+
+    fn passed(&mut self, version: u64, entry: &Entry) -> Result<(), CoreError> {
+        for txn in &entry.transactions {
+            match txn.value() {
+                Some(_) => self.app_ids.push(txn.app_id.clone()),
+                // A stray commit was taken back, so what is known of the earlier entries no longer holds.
+                None => return Err(conflict(self.once.lake, &txn.app_id)),
+            }
+        }
+        self.once.passed(version, entry)
+    }
+
+    fn skipped(&mut self, next: u64) -> Result<(), CoreError> {
+        self.once.skipped(next)
+    }
 }
 
 /// Another writer has set this application's version.

@@ -104,3 +104,62 @@ fn a_message_that_crashes_each_consumer_becomes_a_dead_letter_alone() {
         });
     }
 }
+
+#[test]
+fn a_later_dead_letter_costs_as_much_as_an_early_one() {
+    for subscription_type in TYPES {
+        with_queue(0, async |queue, _| {
+            send(&queue, &numbered(30)).await;
+            let builder =
+                subscription(&queue, subscription_type).lease(3_600 * SECOND).poll_interval(3_600 * SECOND);
+            let (mut handler, mut costs) = (builder.open().await.unwrap(), Vec::new());
+            for _ in 0..30 {
+                let (message, before) = (handler.receive().await.unwrap(), queue.requests().total());
+                message.bury("bad");
+                handler.flush().await.unwrap();
+                costs.push(queue.requests().total() - before);
+            }
+            // A member's look at the assignment falls into some of them.
+            assert_eq!(
+                costs[1..6].iter().min(),
+                costs[25..].iter().min(),
+                "{subscription_type:?}: {costs:?}"
+            );
+        });
+    }
+}
+
+#[test]
+fn a_dead_letter_that_a_frozen_consumer_adds_late_is_not_added_again() {
+    for subscription_type in TYPES {
+        with_queue(0, async |queue, bucket| {
+            send(&queue, &["ann.1", "bob.1", "eve.1", "joe.1"]).await;
+            let (connection, lake) = table(&bucket).await;
+            let mut frozen =
+                subscription(&Queue::from_checked(lake), subscription_type).open().await.unwrap();
+            expect(&mut frozen, "ann.1").await.bury("frozen");
+            frozen.flush().await.unwrap();
+            connection.freeze(Frozen::BeforeACommit);
+            expect(&mut frozen, "bob.1").await.bury("frozen");
+            // After an orderly hand-over, the next consumer knows of no crash.
+            let mut between = subscription(&queue, subscription_type).open().await.unwrap();
+            expect(&mut between, "bob.1").await;
+            between.close().await.unwrap();
+
+            let mut next = subscription(&queue, subscription_type).open().await.unwrap();
+            let twice = expect(&mut next, "bob.1").await;
+            expect(&mut next, "eve.1").await.bury("next");
+            next.flush().await.unwrap();
+            let other = expect(&mut next, "joe.1").await;
+            connection.freeze(Frozen::No);
+            sleep(SECOND).await;
+            // This commit passes that of the frozen consumer.
+            other.bury("next");
+            next.flush().await.unwrap();
+            twice.bury("next");
+            next.close().await.unwrap();
+            let dead: Vec<_> = dead_letters(&queue).await.into_iter().map(|(text, _)| text).collect();
+            assert_eq!(dead, ["ann.1", "eve.1", "bob.1", "joe.1"], "{subscription_type:?}");
+        });
+    }
+}

@@ -308,7 +308,6 @@ impl Subscription {
         // First, since the table of dead letters may be what fails or hangs.
         self.save().await?;
         self.dead_letters.queue(refused, None);
-        // After an error the lease runs out, so that the next consumer looks whether they were added.
         self.dead_letters.add_waiting().await
     }
 

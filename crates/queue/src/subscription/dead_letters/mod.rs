@@ -69,15 +69,11 @@ impl DeadLetters {
                 sleep(LEASE_POLL).await;
             }
             let (runs, dead) = self.next_commit(left);
-            // Slots of a shared subscription also move without a crash, and are then read again.
-            let may_be_there = self.owner.options.subscription_type.has_members() || {
+            let (seeks, mark_delete) = {
                 let slots = self.owner.slots.lock();
-                dead.iter().any(|dead| slots.is_suspected(&dead.messages))
+                (slots.seeks, slots.mark_delete().unwrap_or_default())
             };
-            if !dead.is_empty() {
-                let seeks = self.owner.slots.lock().seeks;
-                Box::pin(table.add(&dead, seeks, may_be_there)).await?;
-            }
+            Box::pin(table.add(&dead, seeks, mark_delete)).await?;
             for Dead { messages, .. } in dead {
                 self.owner.slots.lock().buried(&messages);
             }

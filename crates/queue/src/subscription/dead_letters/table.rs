@@ -2,7 +2,11 @@
 //! number of deliveries and the reason.
 //!
 //! A row is there as its JSON, so that this table is the same whatever columns the other has or gets.
+//!
+//! Each letter sets a transaction identifier, which keeps any consumer from adding it again. The identifiers never expire: a
+//! consumer may freeze for any time between checking its lease and reading them.
 
+use std::collections::BTreeSet;
 use std::iter;
 use std::sync::Arc;
 
@@ -28,7 +32,7 @@ use crate::table::checkpoint::RecentEntries;
 use crate::table::commit::Committer;
 use crate::table::create::{NewTable, create_if_absent};
 use crate::table::open::open_for_writing;
-use crate::table::transaction::{append_once, last_transactions};
+use crate::table::transaction::{append_once, find_transactions};
 
 /// How much is encoded at a time. The JSON of rows may be many times as large, and an array has at most 2 GiB.
 const PART_BYTES: usize = 1 << 20;
@@ -57,6 +61,33 @@ impl Dead {
     }
 }
 
+/// Names the transaction of a letter by its subscription, its table, its position there and the subscription's seeks, if any.
+#[derive(Clone, Debug, PartialEq)]
+struct Names {
+    prefix: String,
+    suffix: String,
+}
+
+impl Names {
+    fn txn(&self, Position { version, file, message }: Position) -> Txn {
+        Txn { app_id: format!("{}{version}.{file}.{message}{}", self.prefix, self.suffix), version: 1 }
+    }
+
+    fn position(&self, app_id: &str) -> Option<Position> {
+        app_id.strip_prefix(&self.prefix)?.strip_suffix(&self.suffix)?.replace('.', "/").parse().ok()
+    }
+}
+
+/// The log is searched once. After that, each commit reads the entries that others have added since.
+#[derive(Debug)]
+struct Opened {
+    committer: Committer,
+    names: Names,
+    /// All letters from `known_from` on that the table has at the committer's tip.
+    letters: BTreeSet<Position>,
+    known_from: Position,
+}
+
 #[derive(Debug)]
 pub(super) struct Table {
     lake: Lake,
@@ -64,7 +95,7 @@ pub(super) struct Table {
     origin: Lake,
     subscription: SubscriptionName,
     /// Opened with the first dead letter.
-    opened: Option<Committer>,
+    opened: Option<Opened>,
     checkpoints: Checkpointer,
 }
 
@@ -77,68 +108,41 @@ impl Table {
         Ok(Self { lake, origin, subscription: subscription.clone(), opened: None, checkpoints })
     }
 
-    /// Adds messages in one commit, each once for this count of seeks. `may_be_there` says whether some of them may have been
-    /// added already.
+    /// Adds messages in one commit, each once for this count of seeks. Letters before the consumer's `mark_delete` position are
+    /// forgotten, which bounds the memory.
     pub(super) async fn add(
         &mut self,
         dead: &[Dead],
         seeks: u64,
-        may_be_there: bool,
+        mark_delete: Position,
     ) -> Result<(), CoreError> {
+        let Some(first) = dead.iter().filter_map(|dead| dead.messages.positions().next()).min() else {
+            return Ok(());
+        };
         // The messages are acknowledged next, so they must not go into a log that was deleted.
         if let Some(table) = &mut self.opened {
-            match table.check_table().await {
+            match table.committer.check_table().await {
                 Err(CoreError::MadeAnew { .. }) => *self = Self::new(&self.origin, &self.subscription)?,
                 checked => checked?,
             }
         }
-        // A call that failed may have added them too.
-        let mut may_be_there = may_be_there || self.opened.is_none();
+        let names = Names {
+            prefix: format!("{}/{}/", self.subscription, self.origin.table_id().unwrap_or_default()),
+            suffix: if seeks == 0 { String::new() } else { format!("/{seeks}") },
+        };
         loop {
-            // Opened again after an error.
+            // Opened again after a call that failed or was cancelled, which may have added its letters.
             let mut table = match self.opened.take() {
-                Some(table) => table,
-                None => {
-                    let columns = [&[(KEY, "string")][..], &DEAD_LETTER].concat();
-                    create_if_absent(&self.lake, NewTable::Bytes(&columns), false).await?;
-                    let opened = open_for_writing(&self.lake, &[], false).await?;
-                    Committer::after(self.lake.clone(), opened.version, opened.asked)
-                }
+                Some(table) if table.names == names && table.known_from <= first => table,
+                _ => self.open(names.clone(), mark_delete.min(first)).await?,
             };
-            let mut missing = dead.to_vec();
-            if may_be_there {
-                let app_ids: Vec<_> =
-                    self.transactions(dead, seeks).into_iter().map(|txn| txn.app_id).collect();
-                let found =
-                    last_transactions(&self.lake, table.tip(), app_ids.iter().cloned().collect()).await?;
-                let each = dead.iter().flat_map(Dead::singles).zip(app_ids);
-                missing =
-                    each.filter(|(_, app_id)| !found.contains_key(app_id)).map(|(one, _)| one).collect();
+            match self.add_missing(&mut table, dead).await {
+                // An earlier owner of the messages has added some of them.
+                Err(CoreError::TxnConflict { .. }) => continue,
+                added => added?,
             }
-            if !missing.is_empty() {
-                let file = self.encode(&missing).map_err(CoreError::Batch)?;
-                let (path, size) = (format!("part-{}.parquet", random::id()), file.len() as u64);
-                self.lake.write_file(&path, file).await?;
-                let rows = missing.iter().map(|dead| dead.messages.len() as u64).sum();
-                match append_once(
-                    &self.lake,
-                    &mut table,
-                    self.transactions(&missing, seeks),
-                    (&path, size, rows),
-                )
-                .await
-                {
-                    Ok(version) => {
-                        self.checkpoints.committed(version);
-                    }
-                    // A consumer that has lost the subscription without knowing it has added some of them.
-                    Err(CoreError::TxnConflict { .. }) => {
-                        may_be_there = true;
-                        continue;
-                    }
-                    Err(error) => return Err(error),
-                }
-            }
+            table.known_from = table.known_from.max(mark_delete);
+            table.letters = table.letters.split_off(&table.known_from);
             self.opened = Some(table);
             let count: usize = dead.iter().map(|dead| dead.messages.len()).sum();
             tracing::info!("{count} dead letters went to {}", self.lake.describe());
@@ -146,18 +150,41 @@ impl Table {
         }
     }
 
-    /// One for each message, named by its table, its position there and the subscription's seeks, if any.
-    fn transactions(&self, dead: &[Dead], seeks: u64) -> Vec<Txn> {
-        let seeks = if seeks == 0 { String::new() } else { format!("/{seeks}") };
-        let table = self.origin.table_id().unwrap_or_default();
-        let txn = |place: Position| {
-            let app_id = format!(
-                "{}/{table}/{}.{}.{}{seeks}",
-                self.subscription, place.version, place.file, place.message
-            );
-            Txn { app_id, version: 1 }
+    async fn open(&self, names: Names, known_from: Position) -> Result<Opened, CoreError> {
+        let columns = [&[(KEY, "string")][..], &DEAD_LETTER].concat();
+        create_if_absent(&self.lake, NewTable::Bytes(&columns), false).await?;
+        let (keeping, wanted) = (self.lake.keeping_log(), names.clone());
+        let table = open_for_writing(&keeping, &[], false).await?;
+        let is_wanted = move |app_id: &str| wanted.position(app_id) >= Some(known_from);
+        let found = find_transactions(&keeping, table.version, usize::MAX, is_wanted).await?;
+        let letters = found.keys().filter_map(|app_id| names.position(app_id)).collect();
+        let committer = Committer::after(self.lake.clone(), table.version, table.asked);
+        Ok(Opened { committer, names, letters, known_from })
+    }
+
+    /// Commits those of the messages that the table doesn't have.
+    async fn add_missing(&mut self, table: &mut Opened, dead: &[Dead]) -> Result<(), CoreError> {
+        let is_missing =
+            |dead: &Dead| dead.messages.positions().all(|position| !table.letters.contains(&position));
+        let missing: Vec<_> = match dead.iter().all(is_missing) {
+            true => dead.to_vec(),
+            false => dead.iter().flat_map(Dead::singles).filter(is_missing).collect(),
         };
-        dead.iter().flat_map(|dead| dead.messages.positions()).map(txn).collect()
+        if missing.is_empty() {
+            return Ok(());
+        }
+        let file = self.encode(&missing).map_err(CoreError::Batch)?;
+        let (path, size) = (format!("part-{}.parquet", random::id()), file.len() as u64);
+        self.lake.write_file(&path, file).await?;
+        let positions: Vec<_> = missing.iter().flat_map(|dead| dead.messages.positions()).collect();
+        let transactions = positions.iter().map(|position| table.names.txn(*position)).collect();
+        let file = (path.as_str(), size, positions.len() as u64);
+        let (version, of_others) = append_once(&self.lake, &mut table.committer, transactions, file).await?;
+        table
+            .letters
+            .extend(of_others.iter().filter_map(|app_id| table.names.position(app_id)).chain(positions));
+        self.checkpoints.committed(version);
+        Ok(())
     }
 
     /// Encodes their data file.

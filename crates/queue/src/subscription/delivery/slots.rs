@@ -146,7 +146,7 @@ impl Slots {
 
     /// Whether the last owner may have crashed while a handler had these messages. Deliveries are saved together with
     /// acknowledgements, so the last ones before a crash may be missing.
-    pub(crate) fn is_suspected(&self, messages: &Messages) -> bool {
+    pub(super) fn is_suspected(&self, messages: &Messages) -> bool {
         if self.held.values().all(|held| held.suspected_until.is_none()) {
             return false;
         }
