@@ -81,7 +81,7 @@ impl Default for ConsumerOptions {
 pub(crate) struct Selection {
     /// Whether to fetch the data file at this position.
     pub wants: Box<dyn Fn(Position) -> bool + Send + Sync>,
-    /// Whether `wants` is true for every file, so that files can be fetched before their position is known.
+    /// Whether `wants` is true for every new file, so that files can be fetched before their position is known.
     pub wants_all: bool,
     /// Whether to begin with the snapshot of the first version, instead of the files that it adds.
     pub is_in_snapshot: bool,

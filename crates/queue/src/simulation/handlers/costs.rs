@@ -15,6 +15,7 @@ fn requests(bucket: &Mutex<Bucket>, text: &str) -> usize {
 }
 
 const SAVE: &str = "PUT /s3mq/t/_s3mq/subscriptions/";
+const FETCH: &str = "GET /s3mq/t/part-";
 
 #[test]
 fn a_crash_does_not_cost_a_put_for_each_message_of_the_backlog() {
@@ -160,6 +161,33 @@ fn a_dead_letter_that_a_frozen_consumer_adds_late_is_not_added_again() {
             next.close().await.unwrap();
             let dead: Vec<_> = dead_letters(&queue).await.into_iter().map(|(text, _)| text).collect();
             assert_eq!(dead, ["ann.1", "eve.1", "bob.1", "joe.1"], "{subscription_type:?}");
+        });
+    }
+}
+
+#[test]
+fn acknowledged_files_are_not_fetched_again() {
+    for subscription_type in TYPES {
+        with_queue(0, async |queue, bucket| {
+            send(&queue, &["stuck.1"]).await;
+            for _ in 0..10 {
+                send(&queue, &["ann.1", "bob.1"]).await;
+            }
+            let builder = subscription(&queue, subscription_type).nack_delay(600 * SECOND);
+            let mut first = builder.clone().open().await.unwrap();
+            expect(&mut first, "stuck.1").await.nack();
+            for _ in 0..20 {
+                first.receive().await.unwrap().ack();
+            }
+            first.close().await.unwrap();
+            send(&queue, &["new"]).await;
+            requests(&bucket, FETCH);
+            let mut next = builder.open().await.unwrap();
+            expect(&mut next, "stuck.1").await.ack();
+            expect(&mut next, "new").await.ack();
+            assert_eq!(requests(&bucket, FETCH), 2, "{subscription_type:?}");
+            next.close().await.unwrap();
+            assert_eq!(queue.statistics("s").await.unwrap().backlog, 0);
         });
     }
 }

@@ -58,11 +58,11 @@ impl TableReader {
 
     fn open(&mut self, start: Start, is_in_snapshot: bool) {
         let (subscription_type, slots) = (self.options.subscription_type, self.slots.clone());
-        let wants = move |file| match subscription_type {
-            SubscriptionType::Shared => {
-                subscription_type.slot_of_file(file).is_some_and(|slot| slots.lock().has(slot))
-            }
-            _ => true,
+        let wants = move |file| {
+            let slots = slots.lock();
+            // The only consumer of a new subscription gets its slot once it is known where the table begins.
+            let is_new = !subscription_type.has_members() && !slots.has(0);
+            is_new || slots.needs_file(subscription_type.slot_of_file(file), file)
         };
         // Dead letters keep their keys.
         let with_keys = self.options.consumer.with_keys

@@ -191,6 +191,14 @@ impl Slots {
         held.map(unsent).unwrap_or_default()
     }
 
+    /// Whether the data file at this position, which is in this slot or in all, may have messages that are still to be dispatched.
+    pub(crate) fn needs_file(&self, slot: Option<Slot>, file: Position) -> bool {
+        let offsets = file.rest_of_file();
+        let mut held =
+            self.held.iter().filter(|(of, held)| slot.is_none_or(|slot| slot == **of) && !held.is_revoked());
+        held.any(|(_, held)| held.cursor.gaps(&(offsets.start.max(held.sent)..offsets.end)).next().is_some())
+    }
+
     /// A file was read again, and `messages` are those of it that are still to be dispatched. The rest of its offsets has
     /// none: a message's offsets reach up to the next one of its slot, which another owner may have read in another batch.
     pub(super) fn read_again(&mut self, offsets: &Range<Offset>, messages: &Messages) {
