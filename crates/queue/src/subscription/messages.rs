@@ -141,6 +141,14 @@ impl Messages {
         Self { redeliveries: self.redeliveries + 1, is_counted: false, ..self }
     }
 
+    /// Whether `next` follow these messages in their batch, and all failed as part of a batch, equally often.
+    pub(super) fn failed_together_with(&self, next: &Self) -> bool {
+        Arc::ptr_eq(&self.batch, &next.batch)
+            && self.range.end == next.range.start
+            && [self.failure, next.failure] == [Failure::Together; 2]
+            && (self.redeliveries, self.generation) == (next.redeliveries, next.generation)
+    }
+
     /// The same as a copy that holds `permit`, and not their data file.
     pub(super) fn copy(&self, permit: OwnedSemaphorePermit) -> Result<Self, String> {
         let slots = match &self.slots {

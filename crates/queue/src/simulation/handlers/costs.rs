@@ -191,3 +191,32 @@ fn acknowledged_files_are_not_fetched_again() {
         });
     }
 }
+
+#[test]
+fn a_batch_that_fails_comes_again_whole() {
+    for subscription_type in TYPES {
+        with_queue(0, async |queue, bucket| {
+            let all = numbered(1_000);
+            send(&queue, &all).await;
+            let mut handler =
+                subscription(&queue, subscription_type).ack_timeout(5 * SECOND).open().await.unwrap();
+            let mut next = async |max, wanted: &[String]| {
+                let batch = handler.receive_batch(max).await.unwrap();
+                assert!(
+                    batch.data().eq(wanted.iter().map(String::as_bytes)),
+                    "{subscription_type:?}: {batch:?}"
+                );
+                batch
+            };
+            next(1_000, &all).await.nack();
+            next(1_000, &all).await.nack_after(SECOND);
+            let _timed_out = next(1_000, &all).await;
+            drop(next(1_000, &all).await);
+            next(300, &all[..300]).await.ack();
+            next(1_000, &all[300..]).await.ack();
+            assert_eq!(requests(&bucket, FETCH), 1);
+            handler.close().await.unwrap();
+            assert_eq!(queue.statistics("s").await.unwrap().backlog, 0);
+        });
+    }
+}

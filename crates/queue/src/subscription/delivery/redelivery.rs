@@ -1,5 +1,6 @@
 //! Messages that are to be delivered again: refused ones, and those that a handler keeps beyond the ack timeout.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
@@ -109,8 +110,19 @@ impl RedeliveryQueue {
         while self.first()? <= Instant::now() {
             let (at, first, slot) = self.by_time.pop_first()?;
             if is_dispatched(slot) {
-                let (_, run) = self.runs.remove(&(slot, first))?;
-                let (due, rest) = run.split_at(max.max(1));
+                let (_, mut all) = self.runs.remove(&(slot, first))?;
+                // In `key_shared`, each message of a batch is a run.
+                while all.len() < max
+                    && let Some(&(next_at, first, slot)) = self.by_time.first()
+                    && next_at == at
+                    && is_dispatched(slot)
+                    && let Entry::Occupied(next) = self.runs.entry((slot, first))
+                    && all.failed_together_with(&next.get().1)
+                {
+                    all.range.end = next.remove().1.range.end;
+                    self.by_time.pop_first();
+                }
+                let (due, rest) = all.split_at(max.max(1));
                 self.add(at, rest);
                 return Some(due);
             }

@@ -407,9 +407,11 @@ impl Schedule {
         if backoff.is_some() {
             self.hold_keys(&messages);
         }
+        // One copy for all runs, so that they can come again as one batch.
+        let messages = self.copies.detach(messages);
         // After an ack timeout, another handler may have acknowledged some of them.
         for run in messages.runs().flat_map(|run| self.slots.unacknowledged_parts(&run)) {
-            self.redelivery.insert(at, self.copies.detach(run));
+            self.redelivery.insert(at, run);
         }
     }
 
