@@ -98,7 +98,7 @@ impl Message {
         self.receipt.nack();
     }
 
-    /// Refuses it for this time, which only this consumer knows. Later messages of its key wait, as with
+    /// Refuses it for this time, which outlasts a `close` but not a crash. Later messages of its key wait, as with
     /// [`max_backoff`](super::SubscriptionBuilder::max_backoff).
     pub fn nack_after(&self, delay: Duration) {
         self.receipt.nack_after(delay);

@@ -102,6 +102,10 @@ fn a_delay_holds_its_key_and_a_plain_refusal_does_not() {
         expect(&mut handler, "ann.3").await.nack_after(Duration::MAX);
         expect(&mut handler, "ann.1").await.ack();
         handler.close().await.unwrap();
+        let mut next = subscription(&queue, Exclusive).open().await.unwrap();
+        assert!(next.receive_timeout(10 * SECOND).await.unwrap().is_none());
+        // A crash ends the delay.
+        drop(next);
         expect(&mut subscription(&queue, Exclusive).open().await.unwrap(), "ann.3").await;
     });
 }

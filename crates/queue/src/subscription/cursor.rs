@@ -52,6 +52,8 @@ pub(super) struct Cursor {
     received: Offset,
     /// How often unacknowledged messages were delivered.
     deliveries: RangeMap<Offset, u32>,
+    /// When messages that back off are due, in Unix seconds.
+    due: RangeMap<Offset, u32>,
 }
 
 /// The cursor as it is saved.
@@ -69,6 +71,9 @@ pub(super) struct SavedCursor {
     /// Acknowledged ones may lie between.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     deliveries: Vec<(Offset, Offset, u32)>,
+    /// When messages that back off are due, in the same form and in Unix seconds by the store's clock. Releases up to 0.1.4 drop it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    due: Vec<(Offset, Offset, u32)>,
     /// How many earlier owners in a row may have crashed over the next messages. Releases up to 0.1.4 drop it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub crashes: Option<u32>,
@@ -83,7 +88,7 @@ impl Cursor {
         if start > 0 {
             done.insert(0..start);
         }
-        Self { done, received: start, deliveries: RangeMap::new() }
+        Self { done, received: start, deliveries: RangeMap::new(), due: RangeMap::new() }
     }
 
     /// The first unacknowledged message, or where the next message will be.
@@ -139,14 +144,30 @@ impl Cursor {
 
     /// Messages at these offsets have now been delivered this many times.
     pub(super) fn deliver(&mut self, offsets: Range<Offset>, times: u32) {
+        self.due.remove(offsets.clone());
         // Without those that were acknowledged meanwhile.
         let unacknowledged: Vec<_> = self.gaps(&offsets).collect();
         unacknowledged.into_iter().for_each(|offsets| self.deliveries.insert(offsets, times));
     }
 
+    /// The unacknowledged messages at these offsets back off until this Unix second.
+    pub(super) fn back_off(&mut self, offsets: Range<Offset>, due_seconds: u32) {
+        self.due.insert(offsets, due_seconds);
+    }
+
+    /// Until which Unix second the message at this offset backs off.
+    pub(super) fn due_seconds(&self, offset: Offset) -> Option<u32> {
+        self.due.get(&offset).copied()
+    }
+
+    pub(super) fn has_backoffs(&self) -> bool {
+        !self.due.is_empty()
+    }
+
     /// The last delivery of the messages at these offsets doesn't count.
     pub(super) fn take_back(&mut self, offsets: &Range<Offset>) {
         for (offsets, times) in self.gaps_by_deliveries(offsets) {
+            self.due.remove(offsets.clone());
             match times {
                 ..=1 => self.deliveries.remove(offsets),
                 _ => self.deliveries.insert(offsets, times - 1),
@@ -168,6 +189,7 @@ impl Cursor {
         let new = self.gaps(&offsets).map(|gap| (gap.end - gap.start) as u64).sum();
         if !offsets.is_empty() {
             self.deliveries.remove(offsets.clone());
+            self.due.remove(offsets.clone());
             self.done.insert(offsets);
         }
         new
@@ -186,24 +208,53 @@ impl Cursor {
             lengths.extend([range.start - end, range.end - range.start]);
             end = range.end;
         }
-        let mut deliveries: Vec<(Offset, Offset, u32)> = Vec::new();
-        for (offsets, times) in self.deliveries.iter() {
+        let (deliveries, due) = (self.encode(&self.deliveries), Vec::new());
+        SavedCursor {
+            mark_delete,
+            read: Position::of(self.received),
+            lengths,
+            deliveries,
+            due,
+            crashes: None,
+        }
+    }
+
+    /// The same with due times. They are saved only for the next owner, since they can make each write much larger.
+    pub(super) fn hand_over(&self) -> SavedCursor {
+        SavedCursor { due: self.encode(&self.due), ..self.save() }
+    }
+
+    /// Equal values become one entry if only acknowledged messages lie between them.
+    fn encode(&self, values: &RangeMap<Offset, u32>) -> Vec<(Offset, Offset, u32)> {
+        let start = self.mark_delete().offset();
+        let mut entries: Vec<(Offset, Offset, u32)> = Vec::new();
+        for (offsets, value) in values.iter() {
             let after = offsets.start - start;
             let is_same = |(before, length, same): &&mut (Offset, Offset, u32)| {
                 let between = start + *before + *length..offsets.start;
-                same == times && self.gaps(&between).next().is_none()
+                same == value && self.gaps(&between).next().is_none()
             };
-            match deliveries.last_mut().filter(is_same) {
+            match entries.last_mut().filter(is_same) {
                 Some((before, length, _)) => *length = offsets.end - start - *before,
-                None => deliveries.push((after, offsets.end - offsets.start, *times)),
+                None => entries.push((after, offsets.end - offsets.start, *value)),
             }
         }
-        SavedCursor { mark_delete, read: Position::of(self.received), lengths, deliveries, crashes: None }
+        entries
+    }
+
+    fn decode(&self, start: Offset, entries: &[(Offset, Offset, u32)]) -> RangeMap<Offset, u32> {
+        let mut values = RangeMap::new();
+        for (after, length, value) in entries {
+            let first = start.saturating_add(*after);
+            self.gaps(&(first..first.saturating_add(*length)))
+                .for_each(|offsets| values.insert(offsets, *value));
+        }
+        values
     }
 }
 
 impl From<&SavedCursor> for Cursor {
-    fn from(SavedCursor { mark_delete, read, lengths, deliveries, .. }: &SavedCursor) -> Self {
+    fn from(SavedCursor { mark_delete, read, lengths, deliveries, due, .. }: &SavedCursor) -> Self {
         let mut cursor = Self::at(*mark_delete);
         let start = mark_delete.offset();
         let mut end = start;
@@ -214,13 +265,7 @@ impl From<&SavedCursor> for Cursor {
                 cursor.done.insert(start..end);
             }
         }
-        for (after, length, times) in deliveries {
-            let first = start.saturating_add(*after);
-            let offsets = first..first.saturating_add(*length);
-            // Without the acknowledged ones between them.
-            let unacknowledged: Vec<_> = cursor.gaps(&offsets).collect();
-            unacknowledged.into_iter().for_each(|offsets| cursor.deliveries.insert(offsets, *times));
-        }
+        (cursor.deliveries, cursor.due) = (cursor.decode(start, deliveries), cursor.decode(start, due));
         cursor.received = read.offset();
         cursor
     }

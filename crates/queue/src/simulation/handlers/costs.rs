@@ -220,3 +220,66 @@ fn a_batch_that_fails_comes_again_whole() {
         });
     }
 }
+
+#[test]
+fn a_backoff_outlasts_orderly_restarts() {
+    for subscription_type in [Failover, KeyShared] {
+        with_queue(0, async |queue, bucket| {
+            bucket.lock().ahead_ms = 360_000;
+            send(&queue, &["bob.1", "ann.1", "ann.2"]).await;
+            let builder = subscription(&queue, subscription_type).max_redeliveries(2);
+            let builder = builder.nack_delay(60 * SECOND).max_backoff(600 * SECOND);
+            let mut handler = builder.clone().open().await.unwrap();
+            expect(&mut handler, "bob.1").await.nack_after(30 * SECOND);
+            expect(&mut handler, "ann.1").await.nack();
+            let since = Instant::now();
+            for reads in [true, false, true] {
+                handler.close().await.unwrap();
+                handler = builder.clone().open().await.unwrap();
+                if reads {
+                    send(&queue, &["eve.1"]).await;
+                    expect(&mut handler, "eve.1").await.ack();
+                }
+            }
+            requests(&bucket, FETCH);
+            for (wanted, redeliveries, due) in [("bob.1", 1, 30), ("ann.1", 1, 60), ("ann.2", 0, 60)] {
+                let message = expect(&mut handler, wanted).await;
+                assert_eq!(message.redeliveries(), redeliveries);
+                // A due time is saved in whole seconds.
+                assert!((due..=due + 1).contains(&since.elapsed().as_secs()), "{:?}", since.elapsed());
+                message.ack();
+            }
+            assert_eq!(requests(&bucket, FETCH), 0);
+        });
+    }
+}
+
+#[test]
+fn a_backoff_moves_with_its_slot_to_a_member_with_several_handlers() {
+    with_queue(0, async |queue, bucket| {
+        send(&queue, &numbered(300)).await;
+        let mut first = subscription(&queue, KeyShared).open().await.unwrap();
+        first.receive_batch(100).await.unwrap().nack_after(30 * SECOND);
+        let (since, lake) = (Instant::now(), table(&bucket).await.1);
+        let options = SubscriptionOptions { subscription_type: KeyShared, ..Default::default() };
+        let second = Subscription::open(&lake, "s".parse().unwrap(), options).await.unwrap();
+        let (_dispatcher, receivers) = second.dispatch(2, 10);
+        let handle = async |mut receiver: crate::subscription::Receiver| {
+            let mut numbers = Vec::new();
+            while let Ok(delivery) = timeout(40 * SECOND, receiver.receive(3)).await {
+                if let Delivery::Messages(messages) = delivery.unwrap() {
+                    assert!(since.elapsed() >= 30 * SECOND);
+                    numbers.extend(messages.positions().map(|position| position.message));
+                    receiver.ack(&messages);
+                }
+            }
+            numbers
+        };
+        let closing = sleep(10 * SECOND).then(|()| first.close()).map(Result::unwrap);
+        let (numbers, ()) =
+            tokio::join!(futures::future::join_all(receivers.into_iter().map(handle)), closing);
+        let mut numbers = numbers.concat();
+        numbers.sort_by_key(|number| number % 100);
+        assert_eq!(numbers, Vec::from_iter((0..100).flat_map(|key| [key, key + 100, key + 200])));
+    });
+}

@@ -72,7 +72,7 @@ impl Subscription {
         for slot in before.slots.values_mut() {
             (slot.generation, slot.was_left) = (taken.generation(), taken.was_left);
         }
-        let mut slots = Schedule::new(&options);
+        let mut slots = Schedule::new(&options, lake.store().now_ms());
         slots.take(&before.slots);
         slots.seeks = before.seeks;
         // A standby ends together with the consumer that it took over from.

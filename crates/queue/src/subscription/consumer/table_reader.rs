@@ -64,10 +64,11 @@ impl TableReader {
             let is_new = !subscription_type.has_members() && !slots.has(0);
             is_new || slots.needs_file(subscription_type.slot_of_file(file), file)
         };
-        // Dead letters keep their keys.
+        // Dead letters keep their keys, and messages that back off hold theirs.
         let with_keys = self.options.consumer.with_keys
             || subscription_type == SubscriptionType::KeyShared
-            || self.options.max_redeliveries.is_some();
+            || self.options.max_redeliveries.is_some()
+            || self.slots.lock().has_backoffs();
         let wants_all = subscription_type != SubscriptionType::Shared;
         let selection = Selection { wants: Box::new(wants), wants_all, is_in_snapshot };
         let (lake, mut options) =

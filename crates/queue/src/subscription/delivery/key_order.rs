@@ -1,5 +1,6 @@
 //! Keeps the order of a key while one of its messages backs off: later ones are parked until that one is acknowledged, and
-//! other keys go on. Nothing of this is saved, since the next consumer delivers what is left in table order.
+//! other keys go on. Nothing of this is saved, since the next consumer reads what is left in table order, and holds the keys
+//! of the messages that still back off.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -71,6 +72,12 @@ impl KeyOrder {
     pub(super) fn acknowledged(&mut self, messages: &Messages) {
         if !self.refused.is_empty() {
             messages.positions().for_each(|position| self.release(position.offset()));
+        }
+    }
+
+    pub(super) fn acknowledged_before(&mut self, end: Offset) {
+        while let Some((&offset, _)) = self.refused.range(..end).next() {
+            self.release(offset);
         }
     }
 

@@ -45,6 +45,32 @@ impl Copies {
     }
 }
 
+/// Converts between waits and the due times that are saved. These go by the store's clock, which all hosts share.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct DueTimes {
+    store_ahead_ms: i64,
+}
+
+impl DueTimes {
+    pub(super) fn new(store_now_ms: i64) -> Self {
+        Self { store_ahead_ms: store_now_ms - s3mq_clock::wall_us() / 1_000 }
+    }
+
+    fn now(self) -> Duration {
+        Duration::from_millis((s3mq_clock::wall_us() / 1_000 + self.store_ahead_ms).unsigned_abs())
+    }
+
+    /// Rounded up to a Unix second, so that neighbouring messages share one saved entry.
+    pub(super) fn after(self, wait: Duration) -> u32 {
+        self.now().saturating_add(wait).as_millis().div_ceil(1_000).try_into().unwrap_or(u32::MAX)
+    }
+
+    /// `None` if the time has passed.
+    pub(super) fn wait_until(self, due_seconds: u32) -> Option<Duration> {
+        Duration::from_secs(due_seconds.into()).checked_sub(self.now())
+    }
+}
+
 /// Messages by the time of their redelivery.
 #[derive(Debug, Default)]
 pub(super) struct RedeliveryQueue {

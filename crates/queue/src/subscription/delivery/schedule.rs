@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::ages::CommitTimes;
 use super::attempts::{CloseReason, Isolation};
 use super::key_order::{KeyOrder, Turn};
-use super::redelivery::{Copies, RedeliveryQueue, Turns};
+use super::redelivery::{Copies, DueTimes, RedeliveryQueue, Turns};
 use super::slots::Slots;
 use super::suspicion::Suspicion;
 use super::unsent::{Delivery, Unsent};
@@ -70,8 +70,11 @@ pub(in crate::subscription) struct Schedule {
     suspicion: Suspicion,
     /// Refused messages wait here for their delay, and those that a handler has for the ack timeout.
     redelivery: RedeliveryQueue,
+    due_times: DueTimes,
     turns: Turns,
     key_order: KeyOrder,
+    /// Whether a handler has ever held a key, of which its queue may have had more.
+    has_held_keys: bool,
     copies: Copies,
     commit_times: CommitTimes,
     pub counts: Counts,
@@ -92,7 +95,7 @@ impl Deref for Schedule {
 
 /// Slots come and go, and the table is read.
 impl Schedule {
-    pub(crate) fn new(options: &SubscriptionOptions) -> Self {
+    pub(crate) fn new(options: &SubscriptionOptions, store_now_ms: i64) -> Self {
         Self {
             options: options.clone(),
             slots: Slots::default(),
@@ -103,8 +106,10 @@ impl Schedule {
             isolation: Isolation::default(),
             suspicion: Suspicion::default(),
             redelivery: RedeliveryQueue::default(),
+            due_times: DueTimes::new(store_now_ms),
             turns: Turns::default(),
             key_order: KeyOrder::default(),
+            has_held_keys: false,
             copies: Copies::new(options.consumer.max_inflight_bytes),
             commit_times: CommitTimes::default(),
             counts: Counts::default(),
@@ -228,20 +233,36 @@ impl Schedule {
                 return Step::ReadFrom(first);
             }
             match self.unsent.dispatch(max, &mut self.slots, &mut self.ended, &self.options) {
-                Some(Delivery::Messages(messages)) => self.chosen.push_back(messages),
+                Some(Delivery::Messages(messages)) => self.choose_or_postpone(messages),
                 Some(other) => return Step::Deliver(other),
                 None => return Step::Wait,
             }
         }
     }
 
+    /// Chooses messages that were read, but lets those wait on that backed off under an earlier owner.
+    fn choose_or_postpone(&mut self, mut rest: Messages) {
+        while !rest.is_empty() {
+            let (due_seconds, count) = self.slots.backoff(&rest);
+            let first;
+            (first, rest) = rest.split_at(count);
+            match due_seconds.and_then(|due| self.due_times.wait_until(due)) {
+                Some(wait) => {
+                    self.hold_keys(&first);
+                    // Messages wait as they were last delivered.
+                    self.postpone(Messages { redeliveries: first.redeliveries - 1, ..first }, wait);
+                }
+                None => self.chosen.push_back(first),
+            }
+        }
+    }
+
     /// The step that the first chosen messages need; `None` if there are none.
     fn attempt(&mut self) -> Option<Step> {
+        let mut chosen = mem::take(&mut self.chosen);
+        self.park_held(&mut chosen, usize::MAX);
+        self.chosen = chosen;
         if let Some(limit) = self.options.max_redeliveries {
-            // `deliver` would park them too, but only after they were isolated and counted.
-            let mut chosen = mem::take(&mut self.chosen);
-            self.park_held(&mut chosen, usize::MAX);
-            self.chosen = chosen;
             self.suspicion.saved();
             let next = self.chosen.front()?;
             if next.are_exhausted(limit) {
@@ -332,7 +353,11 @@ impl Schedule {
         left: &mut usize,
     ) -> Option<Messages> {
         let mut messages = loop {
-            self.park_held(queue, max);
+            // Keys that an earlier owner left held were seen to before the dispatch. Parking those again would reorder the
+            // queues of several handlers, which never back off themselves.
+            if self.has_held_keys {
+                self.park_held(queue, max);
+            }
             let next = take_front(queue, max.max(1))?;
             let delivers = self.slots.delivers(&next);
             if delivers && !next.is_empty() && self.slots.are_open(&next) {
@@ -392,6 +417,7 @@ impl Schedule {
     /// Acknowledges all messages of a slot up to the last of these. Returns how many were not acknowledged before.
     pub(crate) fn ack_cumulative(&mut self, messages: &Messages) -> u64 {
         self.redelivery.remove(messages.slot(), &(0..messages.offsets().end));
+        self.key_order.acknowledged_before(messages.offsets().end);
         let new = self.slots.ack_cumulative(messages);
         self.counts.acknowledged += new;
         new
@@ -401,12 +427,22 @@ impl Schedule {
     pub(crate) fn fail(&mut self, failure: Failure, messages: Messages, delay: Option<Duration>) {
         let messages = Messages { failure, ..messages };
         let backoff = messages.backoff(delay, &self.options);
-        let at = Instant::now() + backoff.unwrap_or(self.options.nack_delay);
         self.counts.refused += messages.len() as u64;
         self.slots.release(&messages);
         if backoff.is_some() {
+            self.has_held_keys = true;
             self.hold_keys(&messages);
         }
+        if let Some(due) = backoff.filter(|wait| !wait.is_zero()).map(|wait| self.due_times.after(wait)) {
+            for run in messages.runs() {
+                self.slots.unacknowledged_parts(&run).iter().for_each(|part| self.slots.back_off(part, due));
+            }
+        }
+        self.postpone(messages, backoff.unwrap_or(self.options.nack_delay));
+    }
+
+    fn postpone(&mut self, messages: Messages, wait: Duration) {
+        let at = Instant::now() + wait;
         // One copy for all runs, so that they can come again as one batch.
         let messages = self.copies.detach(messages);
         // After an ack timeout, another handler may have acknowledged some of them.
@@ -427,6 +463,7 @@ impl Schedule {
     pub(crate) fn bury(&mut self, messages: Messages) -> Vec<Messages> {
         // Otherwise a later message of its key could be acknowledged durably, and this one come again after a crash.
         if self.options.max_backoff.is_some() {
+            self.has_held_keys = true;
             self.hold_keys(&messages);
         }
         self.give_up(&messages.redelivered())

@@ -66,7 +66,7 @@ impl OwnedSlot {
 
     fn save(&self, owner: Uuid, is_closed: bool, crashes: u32) -> SlotRecord {
         let is_given_back = is_closed || self.is_given_back();
-        let mut cursor = self.cursor.save();
+        let mut cursor = if is_given_back { self.cursor.hand_over() } else { self.cursor.save() };
         cursor.crashes = self.suspected_until.map(|_| crashes);
         SlotRecord {
             generation: self.generation,
@@ -302,6 +302,28 @@ impl Slots {
                 held.pending.remove(offsets);
             }
         });
+    }
+
+    /// Notes for the next owner that a run backs off until this Unix second.
+    pub(super) fn back_off(&mut self, run: &Messages, due_seconds: u32) {
+        if let Some(held) = self.held.get_mut(&run.slot()) {
+            held.cursor.back_off(run.offsets(), due_seconds);
+        }
+    }
+
+    /// Until which Unix second the first of these messages backs off, and how many of them share that.
+    pub(super) fn backoff(&self, messages: &Messages) -> (Option<u32>, usize) {
+        if messages.redeliveries == 0 || !self.has_backoffs() {
+            return (None, messages.len());
+        }
+        let mut each =
+            messages.singles().map(|one| self.held.get(&one.slot())?.cursor.due_seconds(one.offsets().start));
+        let first = each.next().flatten();
+        (first, 1 + each.take_while(|next| *next == first).count())
+    }
+
+    pub(crate) fn has_backoffs(&self) -> bool {
+        self.held.values().any(|held| held.cursor.has_backoffs())
     }
 
     /// Whether a handler has any of the messages at these offsets.

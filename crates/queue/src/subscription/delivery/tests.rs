@@ -40,7 +40,7 @@ fn held() -> Schedule {
 
 fn with_ack_timeout(ack_timeout: Option<Duration>) -> Schedule {
     let options = SubscriptionOptions { ack_timeout, nack_delay: Duration::ZERO, ..Default::default() };
-    let mut schedule = Schedule::new(&options);
+    let mut schedule = Schedule::new(&options, 0);
     assert!(schedule.follow(&assignment(ME, 1, None), ME) && !schedule.follow(&assignment(ME, 1, None), ME));
     schedule
 }
