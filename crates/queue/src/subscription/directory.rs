@@ -153,22 +153,42 @@ pub(super) async fn read(
     lake: &Lake,
     name: &SubscriptionName,
 ) -> Result<(State, Option<String>, usize), CoreError> {
-    let cursor = cursor_object(lake, name).read().await?;
-    let Some((cursor, _)) = cursor.filter(|(cursor, _)| !cursor.state.is_deleted) else {
-        return Err(CoreError::Missing { name: name.clone(), place: lake.describe() });
+    let read_cursor = || async {
+        let cursor = cursor_object(lake, name).read().await?.map(|(cursor, _)| cursor);
+        cursor
+            .filter(|cursor| !cursor.state.is_deleted)
+            .ok_or_else(|| CoreError::Missing { name: name.clone(), place: lake.describe() })
     };
-    let (mut state, holder) = (cursor.state, cursor.holder);
-    let consumers = take_from_members(lake, name, &mut state).await?.unwrap_or(usize::from(holder.is_some()));
-    Ok((state, holder, consumers))
+    let mut cursor = read_cursor().await?;
+    loop {
+        let mut state = cursor.state.clone();
+        let members = take_from_members(lake, name, &mut state).await?;
+        // An owner lacks a slot if it has saved nothing yet, or if a newer assignment has the slot's cursor.
+        if members.as_ref().is_some_and(|members| !members.had_all_slots) {
+            let newer = read_cursor().await?;
+            if newer.state.slots != cursor.state.slots {
+                cursor = newer;
+                continue;
+            }
+        }
+        let consumers = members.map_or(usize::from(cursor.holder.is_some()), |members| members.consumers);
+        return Ok((state, cursor.holder, consumers));
+    }
 }
 
-/// Updates `state` with the cursors that the members it names have saved. Returns how many of them hold their lease;
-/// `None` for a type without members.
+/// What the objects of a subscription's members showed.
+pub(super) struct Members {
+    /// How many hold their lease.
+    consumers: usize,
+    had_all_slots: bool,
+}
+
+/// Updates `state` with the cursors that the members it names have saved. Returns `None` for a type without members.
 pub(super) async fn take_from_members(
     lake: &Lake,
     name: &SubscriptionName,
     state: &mut State,
-) -> Result<Option<usize>, CoreError> {
+) -> Result<Option<Members>, CoreError> {
     if !state.subscription_type.has_members() {
         return Ok(None);
     }
@@ -179,8 +199,7 @@ pub(super) async fn take_from_members(
             members.insert(id, record.state);
         }
     }
-    state.update_from(&members);
-    Ok(Some(consumers))
+    Ok(Some(Members { consumers, had_all_slots: state.update_from(&members) }))
 }
 
 /// How many members hold a lease although the assignment doesn't name them. Only a LIST finds them.

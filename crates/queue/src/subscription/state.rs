@@ -244,16 +244,22 @@ impl State {
         self.slots.values().flat_map(|slot| [slot.owner, slot.next_owner]).flatten()
     }
 
-    /// Takes the cursors of the members: an owner saves those of its slots in its own object.
-    pub(super) fn update_from(&mut self, members: &BTreeMap<Uuid, State>) {
+    /// Takes the cursors of the members: an owner saves those of its slots in its own object. Returns whether each owner had them.
+    pub(super) fn update_from(&mut self, members: &BTreeMap<Uuid, State>) -> bool {
+        let mut is_complete = true;
         for (slot, record) in &mut self.slots {
-            let Some(owner) = record.owner.and_then(|owner| members.get(&owner)) else { continue };
-            if let Some(newer) = owner.slots.get(slot).filter(|newer| newer.generation == record.generation) {
+            if let Some(owner) = record.owner.and_then(|owner| members.get(&owner))
+                && let Some(newer) =
+                    owner.slots.get(slot).filter(|newer| newer.generation == record.generation)
+            {
                 record.cursor = newer.cursor.clone();
                 // The assignment may be from before the table was created.
                 self.table = self.table.take().or_else(|| owner.table.clone());
+            } else {
+                is_complete &= record.owner.is_none();
             }
         }
+        is_complete
     }
 
     /// The position before which everything is acknowledged.

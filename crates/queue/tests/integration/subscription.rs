@@ -794,13 +794,7 @@ async fn a_subscription_from_before_its_table_goes_on_when_a_member_joins(store:
         }
     }
     let _second = open(&lake, options).await.unwrap();
-    // During the hand-over, a look may combine the old assignment with the new members.
-    let drained = async {
-        while !first.is_drained().await.unwrap() {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    timeout(DEADLINE, drained).await.expect("the acknowledgements are gone");
+    assert!(first.is_drained().await.unwrap(), "the acknowledgements are gone");
 }
 
 async fn a_member_that_crashes_leaves_its_messages_to_others(store: &TestStore) {

@@ -283,3 +283,25 @@ fn a_backoff_moves_with_its_slot_to_a_member_with_several_handlers() {
         assert_eq!(numbers, Vec::from_iter((0..100).flat_map(|key| [key, key + 100, key + 200])));
     });
 }
+
+#[test]
+fn a_look_during_a_hand_over_finds_no_backlog_that_is_acknowledged() {
+    with_queue(0, async |queue, bucket| {
+        send(&queue, &numbered(100)).await;
+        let mut first = subscription(&queue, KeyShared).open().await.unwrap();
+        first.receive_batch(100).await.unwrap().ack();
+        first.flush().await.unwrap();
+        let before = bucket.lock().objects.clone();
+        let is_owner = |key: &&String| key.contains("/members/") && before[*key].body.len() > 1_000;
+        let owner = before.keys().find(is_owner).unwrap().clone().leak();
+        let second = subscription(&queue, KeyShared).open().await.unwrap();
+        sleep(5 * SECOND).await;
+        drop((first, second));
+        sleep(SECOND).await;
+        // The hand-over happens after the assignment was read, and before the owner's object is.
+        let after = std::mem::replace(&mut bucket.lock().objects, before);
+        bucket.lock().replaced = Some((owner, after));
+        assert_eq!(queue.statistics("s").await.unwrap().backlog, 0);
+        assert!(bucket.lock().replaced.is_none());
+    });
+}
