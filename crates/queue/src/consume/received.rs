@@ -121,6 +121,15 @@ impl ReceivedBatch {
         self.position.skip(number)
     }
 
+    /// The bytes and the key of one message, more cheaply than through a [`BatchPart`]. A row has no bytes.
+    pub(crate) fn bytes_and_key(&self, message: usize) -> (&[u8], Option<&str>) {
+        let (first, chunk) =
+            &self.chunks.0[self.chunks.0.partition_point(|(first, _)| *first <= message) - 1];
+        let row = message - first;
+        let key = chunk.key.as_ref().filter(|keys| keys.is_valid(row)).map(|keys| keys.value(row));
+        (chunk.bytes().map(|data| data.value(row)).unwrap_or_default(), key)
+    }
+
     /// What a message says about itself if it is a dead letter.
     pub(crate) fn dead_letter(&self, message: usize) -> Option<DeadLetter> {
         // All chunks have the same columns, and this saves other tables the search.

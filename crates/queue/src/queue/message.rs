@@ -12,7 +12,7 @@ use super::{Error, Receipt};
 use crate::consume::dead_letter::DeadLetter;
 use crate::consume::position::Position;
 use crate::consume::received::{BatchPart, ReceivedBatch};
-use crate::data::rows::{JsonRows, Row};
+use crate::data::rows::{JsonRows, Row, Rows};
 use crate::subscription::{Messages, SubscriptionHandle};
 
 /// A message: bytes, or a row of a table with typed columns. It owns its content, so keeping it holds up nothing once it is
@@ -38,7 +38,41 @@ enum Content {
     Row(Box<Row>),
 }
 
+/// If messages are rows: the index of the first in its batch, and one copy that all of them share.
+type CopiedRows = Option<(usize, Arc<Rows>)>;
+
+fn copy_rows(part: &BatchPart<'_>) -> CopiedRows {
+    part.rows().map(|(rows, range)| (range.start, Arc::new(rows.copy(range))))
+}
+
 impl Message {
+    /// The message with this index in a data file's batch, without a receipt.
+    #[inline]
+    fn copy(batch: &ReceivedBatch, index: usize, rows: &CopiedRows, delivery: Option<&Messages>) -> Self {
+        let (bytes, key) = batch.bytes_and_key(index);
+        Self {
+            content: match rows {
+                Some((first, rows)) => Content::Row(Box::new(Row::new(rows.clone(), index - first))),
+                None => Content::Bytes(bytes.to_vec()),
+            },
+            key: key.map(str::to_owned),
+            position: batch.position_of(index),
+            commit_time: batch.commit_time(),
+            redeliveries: delivery.map_or(0, |messages| messages.redeliveries),
+            generation: delivery.map_or(0, |messages| messages.generation),
+            dead_letter: batch.dead_letter(index).map(Box::new),
+            receipt: Receipt::none(),
+        }
+    }
+
+    /// The only message of a delivery.
+    pub(super) fn delivered(only: Messages, subscription: &Arc<SubscriptionHandle>) -> Self {
+        let part = only.part();
+        let mut message = Self::copy(part.batch, part.messages.start, &copy_rows(&part), Some(&only));
+        message.receipt = Receipt::new(subscription, only);
+        message
+    }
+
     /// Its content; for a row, its JSON.
     pub fn data(&self) -> &[u8] {
         match &self.content {
@@ -282,7 +316,8 @@ impl MessageBatch {
 
     /// The message of a batch that has only one.
     pub(super) fn into_only(self) -> Message {
-        let mut message = self.copier()(self.part().messages.start);
+        let part = self.part();
+        let mut message = Message::copy(part.batch, part.messages.start, &copy_rows(&part), self.delivery());
         message.receipt = self.receipt;
         message
     }
@@ -293,27 +328,6 @@ impl MessageBatch {
             Source::Delivered(messages) => Some(messages),
         }
     }
-
-    /// Gives the message with an index in the data file's batch, without a receipt. Rows share one copy.
-    fn copier(&self) -> impl Fn(usize) -> Message {
-        let rows = self.part().rows().map(|(rows, range)| (range.start, Arc::new(rows.copy(range))));
-        move |index| {
-            let part = self.part().batch.part(index..index + 1);
-            Message {
-                content: match &rows {
-                    Some((first, rows)) => Content::Row(Box::new(Row::new(rows.clone(), index - first))),
-                    None => Content::Bytes(part.messages().next().unwrap_or_default().to_vec()),
-                },
-                key: part.keys().next().flatten().map(str::to_owned),
-                position: part.batch.position_of(index),
-                commit_time: part.batch.commit_time(),
-                redeliveries: self.redeliveries(),
-                generation: self.generation(),
-                dead_letter: part.batch.dead_letter(index).map(Box::new),
-                receipt: Receipt::none(),
-            }
-        }
-    }
 }
 
 impl IntoIterator for MessageBatch {
@@ -322,7 +336,9 @@ impl IntoIterator for MessageBatch {
 
     /// Copies the messages, each with a receipt of its own. The copy of rows is freed with the last of them.
     fn into_iter(self) -> Self::IntoIter {
-        let mut messages: Vec<_> = self.part().messages.map(self.copier()).collect();
+        let (part, rows) = (self.part(), copy_rows(&self.part()));
+        let mut messages: Vec<_> =
+            part.messages.map(|index| Message::copy(part.batch, index, &rows, self.delivery())).collect();
         if let Some((open, all)) = self.receipt.take().zip(self.delivery()) {
             for (index, message) in messages.iter_mut().enumerate() {
                 message.receipt = open.receipt_for(all.slice(index..index + 1));

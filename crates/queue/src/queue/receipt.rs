@@ -36,7 +36,7 @@ impl Open {
     /// Calls `settle` for each run of messages between the refused ones.
     fn settle(self, settle: impl Fn(&SubscriptionHandle, Messages)) {
         let Self { subscription, mut messages, refused } = self;
-        for index in refused {
+        for index in &refused {
             let count = index - messages.part().messages.start;
             let (before, rest) = messages.split_at(count);
             settle(&subscription, before);

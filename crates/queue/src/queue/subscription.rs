@@ -197,6 +197,11 @@ pub struct QueueSubscription {
 impl QueueSubscription {
     /// Waits for the next message. Redeliveries come before new messages.
     pub async fn receive(&mut self) -> Result<Message, Error> {
+        if self.failure.is_none()
+            && let Some(only) = self.subscription.try_receive(1)
+        {
+            return Ok(Message::delivered(only, &self.control.handle));
+        }
         self.receive_batch(1).await.map(MessageBatch::into_only)
     }
 

@@ -224,12 +224,17 @@ impl Messages {
 
     /// Calls `each` for every slot of theirs, with the offsets from its first message here to the end of its last, and how
     /// many there are.
+    #[inline]
     pub(super) fn by_slot(&self, mut each: impl FnMut(Slot, Range<Offset>, u64)) {
-        let slots = match &self.slots {
-            _ if self.is_empty() => return,
-            InSlots::Each(slots) if self.len() > 1 => slots,
-            _ => return each(self.slot(), self.offsets(), self.len() as u64),
-        };
+        match &self.slots {
+            _ if self.is_empty() => {}
+            InSlots::Each(slots) if self.len() > 1 => self.by_several_slots(slots, each),
+            _ => each(self.slot(), self.offsets(), self.len() as u64),
+        }
+    }
+
+    #[inline(never)]
+    fn by_several_slots(&self, slots: &[InSlot], mut each: impl FnMut(Slot, Range<Offset>, u64)) {
         let mut found = [None; SLOTS as usize];
         for (message, in_slot) in self.range.clone().zip(&slots[self.range.clone()]) {
             let (_, last, count) = found[usize::from(in_slot.slot)].get_or_insert((message, message, 0));

@@ -84,13 +84,12 @@ impl Subscription {
         let shared = self.shared.clone();
         let ahead = if shared.owner.options.max_redeliveries.is_none() { ahead } else { max };
         loop {
-            if shared.owner.options.max_redeliveries.is_none()
-                && self.queue.front().is_some_and(|next| next.redeliveries == 0)
-            {
-                self.put_redeliveries_first(max);
-            }
-            if let Some(messages) = shared.next(&mut self.queue, max, &mut 0).await? {
+            if let Some(messages) = self.try_receive(max) {
                 return Ok(Delivery::Messages(messages));
+            }
+            if !self.queue.is_empty() {
+                shared.wait_for_lease().await?;
+                continue;
             }
             let _waiting = shared.waiting_handler(max);
             match self.next_delivery(ahead).await? {
@@ -98,6 +97,18 @@ impl Subscription {
                 other => return Ok(other),
             }
         }
+    }
+
+    /// The next messages, if they were dispatched ahead and the lease is held.
+    pub(crate) fn try_receive(&mut self, max: usize) -> Option<Messages> {
+        let is_new = self.queue.front()?.redeliveries == 0;
+        if !self.owner.is_active() {
+            return None;
+        }
+        if is_new && self.owner.options.max_redeliveries.is_none() {
+            self.put_redeliveries_first(max);
+        }
+        self.shared.owner.slots.lock().deliver(&mut self.queue, max, &mut 0)
     }
 
     /// The next messages for any handler, at most `max`. Cancel safe.

@@ -295,6 +295,10 @@ impl Schedule {
     /// The messages that are due again, unless there are new ones whose turn it is. Without a delay they always go first,
     /// which keeps the order.
     pub(crate) fn take_redeliveries(&mut self, max: usize, has_new: bool) -> Option<Messages> {
+        if self.redelivery.is_empty() {
+            self.turns.note(false);
+            return None;
+        }
         if has_new && self.turns.is_of_new_messages() && !self.options.nack_delay.is_zero() {
             return None;
         }
@@ -359,14 +363,14 @@ impl Schedule {
                 self.park_held(queue, max);
             }
             let next = take_front(queue, max.max(1))?;
-            let delivers = self.slots.delivers(&next);
-            if delivers && !next.is_empty() && self.slots.are_open(&next) {
+            if self.slots.delivers_all(&next) {
                 break next;
             }
             if !next.is_run() {
                 next.runs().rev().for_each(|run| queue.push_front(run));
                 continue;
             }
+            let delivers = self.slots.delivers(&next);
             let mut parts =
                 if delivers { self.slots.unacknowledged_parts(&next) } else { Vec::new() }.into_iter();
             *left += next.len() - parts.as_slice().iter().map(Messages::len).sum::<usize>();

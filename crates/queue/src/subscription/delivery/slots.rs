@@ -5,12 +5,11 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use rangemap::RangeSet;
 use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::consume::position::Position;
-use crate::subscription::cursor::{Cursor, Offset};
+use crate::subscription::cursor::{Cursor, Offset, Ranges};
 use crate::subscription::messages::Messages;
 use crate::subscription::slot::Slot;
 use crate::subscription::state::SlotRecord;
@@ -24,7 +23,7 @@ struct OwnedSlot {
     sent: Offset,
     /// Messages that a handler has, or that are certain to reach one or the dead letters. A revoked slot is given back when
     /// there are none.
-    pending: RangeSet<Offset>,
+    pending: Ranges,
     /// Messages that were dispatched and aren't acknowledged.
     unacknowledged: u64,
     /// Since when another consumer is to get the slot. No more of its messages are dispatched.
@@ -46,7 +45,7 @@ impl OwnedSlot {
     /// Whether a handler may get the messages at these offsets, which were read under this generation. Of a revoked slot,
     /// only pending ones.
     fn delivers(&self, offsets: &Range<Offset>, generation: u64) -> bool {
-        let is_pending = || self.pending.gaps(offsets).next().is_none();
+        let is_pending = || self.pending.gaps(offsets.clone()).next().is_none();
         generation >= self.generation && (!self.is_revoked() || is_pending())
     }
 
@@ -103,7 +102,7 @@ impl Slots {
             generation: record.generation,
             sent: record.cursor.mark_delete.offset(),
             cursor,
-            pending: RangeSet::new(),
+            pending: Ranges::Empty,
             unacknowledged: 0,
             revoked: None,
             was_left: record.was_left,
@@ -123,7 +122,7 @@ impl Slots {
             }
             // A handler that hangs must not keep the slot from its next owner.
             if held.revoked.zip(ack_timeout).is_some_and(|(revoked, timeout)| now - revoked >= timeout) {
-                held.pending.clear();
+                held.pending = Ranges::Empty;
             }
             held.generation >= record.generation
         });
@@ -264,12 +263,22 @@ impl Slots {
         delivers
     }
 
+    /// Whether a handler may get these messages, and none of them is acknowledged.
+    pub(super) fn delivers_all(&self, messages: &Messages) -> bool {
+        let mut delivers = !self.is_closed && !messages.is_empty();
+        messages.by_slot(|slot, offsets, _| {
+            let held = self.held.get(&slot).filter(|held| held.cursor.is_open(&offsets));
+            delivers &= held.is_some_and(|held| held.delivers(&offsets, messages.generation));
+        });
+        delivers
+    }
+
     /// Whether none of them is acknowledged.
-    pub(super) fn are_open(&self, messages: &Messages) -> bool {
+    fn are_open(&self, messages: &Messages) -> bool {
         let mut are_open = true;
         messages.by_slot(|slot, offsets, _| {
             let held = self.held.get(&slot);
-            are_open &= held.is_some_and(|held| held.cursor.gaps(&offsets).next().as_ref() == Some(&offsets));
+            are_open &= held.is_some_and(|held| held.cursor.is_open(&offsets));
         });
         are_open
     }
@@ -278,10 +287,10 @@ impl Slots {
     pub(super) fn count(&mut self, messages: &Messages) {
         messages.by_slot(|slot, offsets, _| {
             if let Some(held) = self.held.get_mut(&slot).filter(|held| held.has_read(messages)) {
-                held.cursor.deliver(offsets, messages.redeliveries + 1);
+                held.cursor.deliver(offsets.clone(), messages.redeliveries + 1);
+                held.pending.insert(offsets, ());
             }
         });
-        self.hold(messages);
     }
 
     /// Keeps these messages' slots from being given back until they are acknowledged or refused, or the ack timeout is over.
@@ -289,7 +298,7 @@ impl Slots {
     pub(super) fn hold(&mut self, messages: &Messages) {
         messages.by_slot(|slot, offsets, _| {
             if let Some(held) = self.held.get_mut(&slot).filter(|held| held.has_read(messages)) {
-                held.pending.insert(offsets);
+                held.pending.insert(offsets, ());
             }
         });
     }
@@ -333,7 +342,9 @@ impl Slots {
 
     /// The offsets of all messages that handlers have.
     pub(super) fn pending(&self) -> impl Iterator<Item = (Slot, Range<Offset>)> {
-        self.held.iter().flat_map(|(slot, held)| held.pending.iter().map(|offsets| (*slot, offsets.clone())))
+        self.held
+            .iter()
+            .flat_map(|(slot, held)| held.pending.iter().map(|(offsets, _)| (*slot, offsets.clone())))
     }
 
     /// Undoes the count of the last delivery of the messages at these offsets.

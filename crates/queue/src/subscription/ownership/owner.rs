@@ -32,6 +32,11 @@ pub(in crate::subscription) struct Owner {
 }
 
 impl Owner {
+    /// Whether it may deliver now.
+    pub(crate) fn is_active(&self) -> bool {
+        self.failure.get().is_none() && self.lease.is_held()
+    }
+
     /// Whether the lease is held now. Fails if it can't be renewed any more.
     pub(crate) fn has_lease(&self) -> Result<bool, CoreError> {
         if let Some(failure) = self.failure.get() {

@@ -1,18 +1,17 @@
 //! The cursor: which messages are acknowledged, and how often the others were delivered. Nothing here sends requests.
 
+mod ranges;
+
 use std::ops::Range;
 
-use rangemap::{RangeMap, RangeSet};
 use serde::{Deserialize, Serialize};
 
+pub(super) use self::ranges::{Offset, Ranges};
 use crate::consume::position::Position;
 
 /// An offset's bits for the number of the message; no data file has more.
 const MESSAGE_BITS: u32 = 40;
 const FILE_BITS: u32 = 32;
-
-/// A position as one number, so that acknowledged messages are ranges over all data files.
-pub(super) type Offset = u128;
 
 impl Position {
     pub(super) fn offset(self) -> Offset {
@@ -47,13 +46,13 @@ impl Position {
 pub(super) struct Cursor {
     /// Offsets that need no delivery: of acknowledged messages, and between data files. Always contains all before the
     /// first unacknowledged message.
-    done: RangeSet<Offset>,
+    done: Ranges,
     /// The end of the last message that was dispatched.
     received: Offset,
     /// How often unacknowledged messages were delivered.
-    deliveries: RangeMap<Offset, u32>,
+    deliveries: Ranges<u32>,
     /// When messages that back off are due, in Unix seconds.
-    due: RangeMap<Offset, u32>,
+    due: Ranges<u32>,
 }
 
 /// The cursor as it is saved.
@@ -83,17 +82,14 @@ impl Cursor {
     /// A new cursor at this position.
     pub(super) fn at(position: Position) -> Self {
         let start = position.offset();
-        let mut done = RangeSet::new();
-        // A range must not be empty.
-        if start > 0 {
-            done.insert(0..start);
-        }
-        Self { done, received: start, deliveries: RangeMap::new(), due: RangeMap::new() }
+        let mut done = Ranges::Empty;
+        done.insert(0..start, ());
+        Self { done, received: start, deliveries: Ranges::Empty, due: Ranges::Empty }
     }
 
     /// The first unacknowledged message, or where the next message will be.
     pub(super) fn mark_delete(&self) -> Position {
-        Position::of(self.done.get(&0).map_or(0, |range| range.end))
+        Position::of(self.done.get(0).map_or(0, |(range, _)| range.end))
     }
 
     /// The end of the last message that was dispatched.
@@ -103,9 +99,7 @@ impl Cursor {
 
     /// Messages at these offsets are dispatched. Between them and those before, there are none.
     pub(super) fn received(&mut self, offsets: Range<Offset>) {
-        if offsets.start > self.received {
-            self.done.insert(self.received..offsets.start);
-        }
+        self.done.insert(self.received..offsets.start, ());
         self.received = self.received.max(offsets.end);
     }
 
@@ -118,8 +112,13 @@ impl Cursor {
 
     /// The parts of these offsets that aren't acknowledged.
     pub(super) fn gaps<'a>(&'a self, offsets: &'a Range<Offset>) -> impl Iterator<Item = Range<Offset>> + 'a {
-        // `rangemap` panics if an empty range is asked for its gaps.
-        (!offsets.is_empty()).then(|| self.done.gaps(offsets)).into_iter().flatten()
+        self.done.gaps(offsets.clone())
+    }
+
+    /// Whether none of these offsets is acknowledged.
+    #[inline]
+    pub(super) fn is_open(&self, offsets: &Range<Offset>) -> bool {
+        !self.done.overlaps(offsets)
     }
 
     /// The same, split by how often they were delivered.
@@ -127,7 +126,7 @@ impl Cursor {
         let mut parts = Vec::new();
         for gap in self.gaps(offsets) {
             let mut start = gap.start;
-            for (delivered, times) in self.deliveries.overlapping(&gap) {
+            for (delivered, times) in self.deliveries.overlapping(gap.clone()) {
                 let (from, end) = (delivered.start.max(gap.start), delivered.end.min(gap.end));
                 if start < from {
                     parts.push((start..from, 0));
@@ -145,9 +144,11 @@ impl Cursor {
     /// Messages at these offsets have now been delivered this many times.
     pub(super) fn deliver(&mut self, offsets: Range<Offset>, times: u32) {
         self.due.remove(offsets.clone());
+        if self.is_open(&offsets) {
+            return self.deliveries.insert(offsets, times);
+        }
         // Without those that were acknowledged meanwhile.
-        let unacknowledged: Vec<_> = self.gaps(&offsets).collect();
-        unacknowledged.into_iter().for_each(|offsets| self.deliveries.insert(offsets, times));
+        self.done.gaps(offsets).for_each(|offsets| self.deliveries.insert(offsets, times));
     }
 
     /// The unacknowledged messages at these offsets back off until this Unix second.
@@ -157,7 +158,7 @@ impl Cursor {
 
     /// Until which Unix second the message at this offset backs off.
     pub(super) fn due_seconds(&self, offset: Offset) -> Option<u32> {
-        self.due.get(&offset).copied()
+        self.due.get(offset).map(|(_, due)| *due)
     }
 
     pub(super) fn has_backoffs(&self) -> bool {
@@ -177,34 +178,35 @@ impl Cursor {
 
     /// Counts so many deliveries for all messages before this offset that have one.
     pub(super) fn count_again(&mut self, until: Offset, times: u32) {
-        if until > 0 {
-            let once = self.deliveries.overlapping(0..until).filter(|(_, times)| **times == 1);
-            let once: Vec<_> = once.map(|(offsets, _)| offsets.clone()).collect();
-            once.into_iter().for_each(|offsets| self.deliveries.insert(offsets, times));
-        }
+        let once = self.deliveries.overlapping(0..until).filter(|(_, times)| **times == 1);
+        let once: Vec<_> = once.map(|(offsets, _)| offsets.clone()).collect();
+        once.into_iter().for_each(|offsets| self.deliveries.insert(offsets, times));
     }
 
     /// Acknowledges these offsets. Returns how many of them were not acknowledged before.
     pub(super) fn ack(&mut self, offsets: Range<Offset>) -> u64 {
-        let new = self.gaps(&offsets).map(|gap| (gap.end - gap.start) as u64).sum();
-        if !offsets.is_empty() {
-            self.deliveries.remove(offsets.clone());
-            self.due.remove(offsets.clone());
-            self.done.insert(offsets);
-        }
+        let length = |gap: Range<Offset>| gap.end.saturating_sub(gap.start) as u64;
+        let new = if self.is_open(&offsets) {
+            length(offsets.clone())
+        } else {
+            self.gaps(&offsets).map(length).sum()
+        };
+        self.deliveries.remove(offsets.clone());
+        self.due.remove(offsets.clone());
+        self.done.insert(offsets, ());
         new
     }
 
     /// How many gaps there are between acknowledged messages.
     pub(super) fn holes(&self) -> usize {
-        self.done.len() - usize::from(self.done.contains(&0))
+        self.done.len() - usize::from(self.done.get(0).is_some())
     }
 
     pub(super) fn save(&self) -> SavedCursor {
         let mark_delete = self.mark_delete();
         let start = mark_delete.offset();
         let (mut end, mut lengths) = (start, Vec::new());
-        for range in self.done.iter().filter(|range| range.start > start) {
+        for (range, _) in self.done.iter().filter(|(range, _)| range.start > start) {
             lengths.extend([range.start - end, range.end - range.start]);
             end = range.end;
         }
@@ -225,7 +227,7 @@ impl Cursor {
     }
 
     /// Equal values become one entry if only acknowledged messages lie between them.
-    fn encode(&self, values: &RangeMap<Offset, u32>) -> Vec<(Offset, Offset, u32)> {
+    fn encode(&self, values: &Ranges<u32>) -> Vec<(Offset, Offset, u32)> {
         let start = self.mark_delete().offset();
         let mut entries: Vec<(Offset, Offset, u32)> = Vec::new();
         for (offsets, value) in values.iter() {
@@ -242,8 +244,8 @@ impl Cursor {
         entries
     }
 
-    fn decode(&self, start: Offset, entries: &[(Offset, Offset, u32)]) -> RangeMap<Offset, u32> {
-        let mut values = RangeMap::new();
+    fn decode(&self, start: Offset, entries: &[(Offset, Offset, u32)]) -> Ranges<u32> {
+        let mut values = Ranges::Empty;
         for (after, length, value) in entries {
             let first = start.saturating_add(*after);
             self.gaps(&(first..first.saturating_add(*length)))
@@ -261,9 +263,7 @@ impl From<&SavedCursor> for Cursor {
         for pair in lengths.chunks_exact(2) {
             let start = end.saturating_add(pair[0]);
             end = start.saturating_add(pair[1]);
-            if start < end {
-                cursor.done.insert(start..end);
-            }
+            cursor.done.insert(start..end, ());
         }
         (cursor.deliveries, cursor.due) = (cursor.decode(start, deliveries), cursor.decode(start, due));
         cursor.received = read.offset();

@@ -1,0 +1,141 @@
+//! Ranges of offsets with a value each. While messages are acknowledged in order there is at most one range, and changing it in
+//! place takes a fraction of what a tree needs.
+
+use std::ops::Range;
+
+use rangemap::RangeMap;
+
+/// A position as one number, so that acknowledged messages are ranges over all data files.
+pub(crate) type Offset = u128;
+
+/// Adjacent ranges with equal values are joined. Empty ranges may be given, and mean nothing.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) enum Ranges<V = ()> {
+    #[default]
+    Empty,
+    One(Range<Offset>, V),
+    /// Two or more.
+    Many(RangeMap<Offset, V>),
+}
+
+impl<V: Copy + Eq> Ranges<V> {
+    pub(crate) fn len(&self) -> usize {
+        match self {
+            Self::Empty => 0,
+            Self::One(..) => 1,
+            Self::Many(many) => many.len(),
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        matches!(self, Self::Empty)
+    }
+
+    #[inline]
+    pub(crate) fn insert(&mut self, new: Range<Offset>, value: V) {
+        match self {
+            _ if new.is_empty() => {}
+            Self::Empty => *self = Self::One(new, value),
+            Self::One(one, same) if *same == value && new.start <= one.end && one.start <= new.end => {
+                *one = one.start.min(new.start)..one.end.max(new.end);
+            }
+            _ => self.change_tree(|many| many.insert(new, value)),
+        }
+    }
+
+    #[inline]
+    pub(crate) fn remove(&mut self, gone: Range<Offset>) {
+        match self {
+            Self::Empty => {}
+            _ if gone.is_empty() => {}
+            Self::One(one, _) if gone.start <= one.start && one.end <= gone.end => *self = Self::Empty,
+            Self::One(one, _) if gone.start <= one.start => one.start = one.start.max(gone.end),
+            Self::One(one, _) if one.end <= gone.end => one.end = one.end.min(gone.start),
+            _ => self.change_tree(|many| many.remove(gone)),
+        }
+    }
+
+    #[inline(never)]
+    fn change_tree(&mut self, change: impl FnOnce(&mut RangeMap<Offset, V>)) {
+        let mut many = match std::mem::replace(self, Self::Empty) {
+            Self::Empty => RangeMap::new(),
+            Self::One(one, value) => RangeMap::from_iter([(one, value)]),
+            Self::Many(many) => many,
+        };
+        change(&mut many);
+        *self = match many.len() {
+            2.. => Self::Many(many),
+            _ => many.into_iter().next().map_or(Self::Empty, |(one, value)| Self::One(one, value)),
+        };
+    }
+
+    /// The range that contains this offset, and its value.
+    pub(crate) fn get(&self, offset: Offset) -> Option<(&Range<Offset>, &V)> {
+        match self {
+            Self::Empty => None,
+            Self::One(one, value) => one.contains(&offset).then_some((one, value)),
+            Self::Many(many) => many.get_key_value(&offset),
+        }
+    }
+
+    #[inline]
+    pub(crate) fn overlaps(&self, offsets: &Range<Offset>) -> bool {
+        match self {
+            Self::Empty => false,
+            Self::One(one, _) => offsets.start < one.end && one.start < offsets.end && !offsets.is_empty(),
+            Self::Many(many) => !offsets.is_empty() && many.overlaps(offsets),
+        }
+    }
+
+    /// The whole ranges that have any of these offsets.
+    pub(crate) fn overlapping(&self, offsets: Range<Offset>) -> impl Iterator<Item = (&Range<Offset>, &V)> {
+        let (one, many) = match self {
+            Self::One(one, value) if self.overlaps(&offsets) => (Some((one, value)), None),
+            Self::Many(many) if !offsets.is_empty() => (None, Some(many.overlapping(offsets))),
+            _ => (None, None),
+        };
+        one.into_iter().chain(many.into_iter().flatten())
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&Range<Offset>, &V)> {
+        self.overlapping(0..Offset::MAX)
+    }
+
+    /// The parts of these offsets that are in no range.
+    pub(crate) fn gaps(&self, offsets: Range<Offset>) -> impl Iterator<Item = Range<Offset>> {
+        let Range { mut start, end } = offsets;
+        let taken = self.overlapping(offsets).map(|(range, _)| range.clone()).chain(Some(end..end));
+        taken
+            .map(move |range| std::mem::replace(&mut start, range.end)..range.start)
+            .filter(|gap| !gap.is_empty())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::rngs::SmallRng;
+    use rand::{Rng, SeedableRng};
+
+    use super::*;
+
+    #[test]
+    fn it_knows_what_a_value_for_each_offset_knows() {
+        let mut random = SmallRng::seed_from_u64(0);
+        let (mut ranges, mut each) = (Ranges::Empty, [None; 6]);
+        for _ in 0..10_000 {
+            let [changed, asked] = [(); 2].map(|()| random.random_range(0..6)..random.random_range(0..=6));
+            let value = random.random_bool(0.5).then(|| random.random_bool(0.8));
+            changed.clone().for_each(|offset: Offset| each[offset as usize] = value);
+            match value {
+                Some(value) => ranges.insert(changed, value),
+                None => ranges.remove(changed),
+            }
+            assert!((0..6).map(|offset| ranges.get(offset).map(|(_, value)| *value)).eq(each));
+            let count = each.chunk_by(PartialEq::eq).filter(|same| same[0].is_some()).count();
+            assert_eq!((ranges.len(), ranges.iter().count(), ranges.is_empty()), (count, count, count == 0));
+            let is_free = |offset: &Offset| each[*offset as usize].is_none();
+            assert_eq!(ranges.overlaps(&asked), !asked.clone().all(|offset| is_free(&offset)));
+            assert!(ranges.gaps(asked.clone()).flatten().eq(asked.filter(is_free)));
+        }
+    }
+}
