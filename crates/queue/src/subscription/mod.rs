@@ -16,11 +16,12 @@
 //! Each part imports only from those below it:
 //!
 //! ```text
-//! manage, stats, backlog   moving, deleting and watching a subscription from outside
+//! manage, stats, marks     moving, deleting and watching a subscription from outside
 //! consumer                 reads the table, and does what the schedule says
 //! dead_letters             adds messages to the dead-letter table, each once
 //! ownership                who owns which messages: leases and members
 //! binding, directory       finds the subscription's objects, and checks them against the table
+//! backlog                  counts the unacknowledged messages
 //! delivery                 what is delivered next: one state machine that sends no requests
 //! state, messages          what the objects hold; what handlers get
 //! cursor, slot             what is acknowledged; how messages are divided
@@ -34,6 +35,7 @@ mod dead_letters;
 mod delivery;
 mod directory;
 mod manage;
+mod marks;
 mod messages;
 mod ownership;
 mod slot;
@@ -48,8 +50,8 @@ pub use consumer::{Activity, SubscriptionHandle, WaitReason};
 pub(crate) use consumer::{Deliveries, Dispatcher, Progress, Receiver, Subscription, TimedWait};
 pub use delivery::{CloseReason, Delivery};
 pub(crate) use directory::list_subscriptions;
-pub(super) use directory::{mark_delete_positions, slowest_subscription};
 pub(crate) use manage::{delete_subscription, seek_position, seek_subscription};
+pub(super) use marks::{mark_delete_positions, slowest_subscription};
 pub(crate) use messages::Failure;
 pub use messages::Messages;
 pub use stats::SubscriptionStats;

@@ -26,7 +26,7 @@ const SUBSCRIPTION: &[&[&str]] = &[
     &["delivery", "directory", "backlog"],
     &["ownership", "binding"],
     &["dead_letters"],
-    &["consumer", "manage", "stats"],
+    &["consumer", "manage", "marks", "stats"],
 ];
 
 /// Names of `compat` that can be reached without importing it.
@@ -145,10 +145,7 @@ fn the_parts_of_a_subscription_import_one_way() {
     let imports = imports_within("subscription");
     assert!(imports.len() > 50, "{imports:?}");
     for (from, to) in imports {
-        assert!(
-            layer(&to) < layer(&from) || (from == "directory" && to == "binding"),
-            "`{from}` imports `{to}`"
-        );
+        assert!(layer(&to) < layer(&from), "`{from}` imports `{to}`");
     }
 }
 

@@ -1,0 +1,72 @@
+//! How far each subscription of a table has acknowledged, for retention.
+
+use std::time::Duration;
+
+use super::binding::is_stale;
+use super::directory::{cursor_object, listed_names, read, register, take_from_members};
+use super::state::State;
+use crate::consume::position::Position;
+use crate::error::CoreError;
+use crate::log::lake::Lake;
+use crate::log::subscription_keys::SubscriptionName;
+use crate::table::open::Opened;
+
+/// Consumers of earlier releases don't register. Before retention relies on it that there is no other subscription, so many
+/// further listings must show none, at a distance that doesn't fall in step with renewals.
+const AGREEING_LISTINGS: u32 = 4;
+const BETWEEN_LISTINGS: Duration = Duration::from_millis(130);
+
+/// The subscription that is furthest behind, with its mark-delete position; `None` if there is no subscription. Messages
+/// are deleted by this answer.
+pub(crate) async fn slowest_subscription(
+    lake: &Lake,
+    table: &Opened,
+) -> Result<Option<(Position, SubscriptionName)>, CoreError> {
+    let (mut names, mut agreeing) = (listed_names(lake).await?, 0);
+    while agreeing < AGREEING_LISTINGS {
+        tokio::time::sleep(BETWEEN_LISTINGS).await;
+        let known = names.len();
+        for (name, is_registered) in listed_names(lake).await? {
+            *names.entry(name).or_default() |= is_registered;
+        }
+        agreeing = if names.len() == known { agreeing + 1 } else { 0 };
+    }
+    let failed = |error: CoreError| lake.cannot("maintain", error.to_string());
+    let mut marks = Vec::new();
+    for (name, is_registered) in names {
+        let object = cursor_object(lake, &name);
+        let cursor = object.read_or_fence(State::deleted(Default::default()));
+        let Some(cursor) = lake.store().unless_full(cursor).await else {
+            return Ok(Some((Position::default(), name)));
+        };
+        let (mut cursor, _) = cursor.map_err(failed)?;
+        // Deleted, or a consumer failed when it created the subscription.
+        if cursor.state.is_deleted || (cursor.holder.is_none() && cursor.state.slots.is_empty()) {
+            continue;
+        }
+        if !is_registered {
+            lake.store().unless_full(register(lake, &name)).await.transpose().map_err(failed)?;
+        }
+        take_from_members(lake, &name, &mut cursor.state).await.map_err(failed)?;
+        // One that is being created, or will begin anew, may begin at version 0.
+        let is_stale = is_stale(lake, &name, &cursor.state, Some(table)).await?;
+        marks.push((if is_stale { Position::default() } else { cursor.state.mark_delete() }, name));
+    }
+    // A snapshot has the rows of all earlier versions.
+    Ok(marks.into_iter().min_by_key(|(mark, _)| (!mark.is_in_snapshot(), *mark)))
+}
+
+/// The mark-delete position of each subscription that one listing shows. Unlike [`slowest_subscription`], it writes nothing.
+pub(crate) async fn mark_delete_positions(
+    lake: &Lake,
+) -> Result<Vec<(SubscriptionName, Position)>, CoreError> {
+    let mut marks = Vec::new();
+    for name in listed_names(lake).await?.into_keys() {
+        match read(lake, &name).await {
+            Ok((state, ..)) if !state.slots.is_empty() => marks.push((name, state.mark_delete())),
+            Ok(_) | Err(CoreError::Missing { .. }) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(marks)
+}
