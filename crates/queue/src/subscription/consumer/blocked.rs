@@ -53,7 +53,7 @@ impl Blocked {
 
 impl Blocker {
     pub(super) fn warn(self, subscription: &Owner) {
-        let (unacknowledged, refused) = subscription.slots.lock().unacknowledged();
+        let (unacknowledged, refused) = subscription.schedule.lock().unacknowledged();
         let why = match self {
             Self::Fetch => {
                 return tracing::warn!(

@@ -59,7 +59,7 @@ impl SubscriptionHandle {
     /// Acknowledges messages: they are not delivered again once that is saved, which is after `ack_interval` or
     /// [`SubscriptionHandle::flush`]. Returns how many were not acknowledged before.
     pub fn ack(&self, messages: &Messages) -> u64 {
-        let new = self.owner.slots.lock().ack(messages);
+        let new = self.owner.schedule.lock().ack(messages);
         self.owner.changed.notify_one();
         new
     }
@@ -70,7 +70,7 @@ impl SubscriptionHandle {
         if subscription_type.has_members() {
             return Err(CoreError::NotCumulative { name: self.owner.name.clone(), subscription_type });
         }
-        let new = self.owner.slots.lock().ack_cumulative(messages);
+        let new = self.owner.schedule.lock().ack_cumulative(messages);
         self.owner.changed.notify_one();
         Ok(new)
     }
@@ -83,19 +83,19 @@ impl SubscriptionHandle {
 
     /// Has messages come again after `delay`, or as the options say. A delay and a backoff keep the order of their keys.
     pub(crate) fn fail(&self, failure: Failure, messages: Messages, delay: Option<Duration>) {
-        self.owner.slots.lock().fail(failure, messages, delay);
+        self.owner.schedule.lock().fail(failure, messages, delay);
         self.owner.changed.notify_one();
     }
 
     /// Makes dead letters of messages that a handler has.
     pub(crate) fn bury(&self, messages: Messages, reason: &str) {
-        let runs = self.owner.slots.lock().bury(messages);
+        let runs = self.owner.schedule.lock().bury(messages);
         self.dead_letters.queue(runs, Some(reason));
     }
 
     /// Undoes the count of a delivery that the program never got, before the consumer closes.
     pub(crate) fn take_back(&self, messages: &Messages) {
-        self.owner.slots.lock().take_back(messages);
+        self.owner.schedule.lock().take_back(messages);
     }
 
     /// Saves all acknowledgements.
@@ -115,7 +115,7 @@ impl SubscriptionHandle {
 
     /// The position before which this consumer has acknowledged all of its messages.
     pub fn mark_delete_position(&self) -> Position {
-        self.owner.slots.lock().mark_delete().unwrap_or_default()
+        self.owner.schedule.lock().mark_delete().unwrap_or_default()
     }
 
     /// The position before which all consumers have acknowledged everything, as they have saved it.
@@ -138,23 +138,23 @@ impl SubscriptionHandle {
 
     /// Whether this consumer has no part of the subscription, and waits to take over from another.
     pub fn is_standby(&self) -> bool {
-        self.owner.slots.lock().mark_delete().is_none()
+        self.owner.schedule.lock().mark_delete().is_none()
     }
 
     /// How many streams have ended since a consumer last finished ([`crate::Subscription::finish`]).
     pub fn ended_streams(&self) -> u64 {
-        self.owner.slots.lock().ended.streams
+        self.owner.schedule.lock().ended.streams
     }
 
     /// Whether a stream has ended, and consumers have acknowledged everything in the table.
     pub(crate) fn has_drained(&self) -> BoxFuture<'_, Result<bool, CoreError>> {
         Box::pin(async move {
             let (mark_delete, ended) = {
-                let slots = self.owner.slots.lock();
-                if slots.has_unacknowledged() {
+                let schedule = self.owner.schedule.lock();
+                if schedule.has_unacknowledged() {
                     return Ok(false);
                 }
-                (slots.mark_delete(), slots.ended.version)
+                (schedule.mark_delete(), schedule.ended.version)
             };
             if mark_delete.is_some_and(|mark| mark.version <= ended) {
                 return Ok(false);
@@ -170,19 +170,19 @@ impl SubscriptionHandle {
 
     /// How many messages this consumer has acknowledged. Cheap, unlike [`SubscriptionHandle::activity`].
     pub fn acknowledged_messages(&self) -> u64 {
-        self.owner.slots.lock().counts.acknowledged
+        self.owner.schedule.lock().counts.acknowledged
     }
 
     /// What this consumer has done so far. Its time grows with the number of refused messages, so don't call it for each
     /// message.
     pub fn activity(&self) -> Activity {
-        let slots = self.owner.slots.lock();
-        let (unacknowledged, awaiting_redelivery) = slots.unacknowledged();
+        let schedule = self.owner.schedule.lock();
+        let (unacknowledged, awaiting_redelivery) = schedule.unacknowledged();
         let cursor_writes = self.owner.lease.writes();
         Activity {
-            acknowledged: slots.counts.acknowledged,
-            redelivered: slots.counts.redelivered,
-            dead_lettered: slots.counts.dead_lettered,
+            acknowledged: schedule.counts.acknowledged,
+            redelivered: schedule.counts.redelivered,
+            dead_lettered: schedule.counts.dead_lettered,
             unacknowledged,
             awaiting_redelivery,
             cursor_writes,
@@ -191,11 +191,11 @@ impl SubscriptionHandle {
     }
 
     pub(crate) fn deliveries(&self) -> Deliveries {
-        let slots = self.owner.slots.lock();
+        let schedule = self.owner.schedule.lock();
         Deliveries {
-            delivered: slots.counts.delivered,
-            refused: slots.counts.refused,
-            oldest_unacknowledged: slots.oldest_unacknowledged().map(age),
+            delivered: schedule.counts.delivered,
+            refused: schedule.counts.refused,
+            oldest_unacknowledged: schedule.oldest_unacknowledged().map(age),
             permits: self.permits.load(SeqCst),
         }
     }
@@ -221,7 +221,7 @@ impl SubscriptionHandle {
             return Ok(None);
         }
         self.wait_for_lease().await?;
-        Ok(self.owner.slots.lock().deliver(queue, max, left))
+        Ok(self.owner.schedule.lock().deliver(queue, max, left))
     }
 
     /// Waits while the lease has run out and may still be renewed: until the store's timeouts end a renewal.

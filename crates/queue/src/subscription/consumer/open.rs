@@ -72,34 +72,34 @@ impl Subscription {
         for slot in before.slots.values_mut() {
             (slot.generation, slot.was_left) = (taken.generation(), taken.was_left);
         }
-        let mut slots = Schedule::new(&options, lake.store().now_ms());
-        slots.take(&before.slots);
-        slots.seeks = before.seeks;
+        let mut schedule = Schedule::new(&options, lake.store().now_ms());
+        schedule.take(&before.slots);
+        schedule.seeks = before.seeks;
         // A standby ends together with the consumer that it took over from.
-        slots.ended = if has_waited { before.ended.continued() } else { before.ended.for_new_consumer() };
-        let (slots, progress) = (Arc::new(Mutex::new(slots)), Arc::new(Mutex::new(Progress::new())));
-        let (kept, idle, since) = (slots.clone(), progress.clone(), Instant::now());
+        schedule.ended = if has_waited { before.ended.continued() } else { before.ended.for_new_consumer() };
+        let (schedule, progress) = (Arc::new(Mutex::new(schedule)), Arc::new(Mutex::new(Progress::new())));
+        let (kept, idle, since) = (schedule.clone(), progress.clone(), Instant::now());
         let (place, reading) = (lake.clone(), options.consumer.reading.clone());
         let lease = taken.keep(options.ack_interval, move || {
-            let slots = kept.lock();
+            let schedule = kept.lock();
             let idle_seconds =
                 idle.lock().activity.waited_seconds.get(&WaitReason::Data).copied().unwrap_or_default();
             let age_and_idle_ms = AgeAndIdle(since.elapsed().as_millis() as u64, (1e3 * idle_seconds) as u64);
             State {
                 subscription_type,
-                seeks: slots.seeks,
-                has_rows: slots.has_rows,
-                ended: slots.ended,
+                seeks: schedule.seeks,
+                has_rows: schedule.has_rows,
+                ended: schedule.ended,
                 age_and_idle_ms: has_members.then_some(age_and_idle_ms),
-                is_closed: slots.is_closed,
-                slots: slots.save(id),
+                is_closed: schedule.is_closed,
+                slots: schedule.save(id),
                 ..State::default()
             }
             .in_table(&place, &reading)
         });
         let (lake, changed) = (lake.clone(), Notify::new());
         let owner =
-            Arc::new(Owner { name, lake, options, slots, lease, failure: Default::default(), changed });
+            Arc::new(Owner { name, lake, options, schedule, lease, failure: Default::default(), changed });
         let dead_letters = DeadLetters::new(owner.clone())?;
         let subscription =
             Self::new(SubscriptionHandle { owner, progress, dead_letters, permits: AtomicUsize::new(0) });
@@ -152,7 +152,7 @@ impl Subscription {
             let first = self.table.first_position().unwrap_or_default();
             let mut state = State::beginning_at(shared.options.subscription_type, first);
             state.slots.values_mut().for_each(|slot| slot.generation = shared.lease.generation());
-            shared.slots.lock().take(&state.slots);
+            shared.schedule.lock().take(&state.slots);
             shared.lease.flush().await?;
         }
         Ok(())

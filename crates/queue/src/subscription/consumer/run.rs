@@ -55,7 +55,7 @@ const LONGEST_WAIT: Duration = Duration::from_millis(200);
 impl Subscription {
     pub(super) fn new(shared: SubscriptionHandle) -> Self {
         Self {
-            table: TableReader::new(&shared.owner.lake, &shared.owner.options, &shared.owner.slots),
+            table: TableReader::new(&shared.owner.lake, &shared.owner.options, &shared.owner.schedule),
             shared: Arc::new(shared),
             queue: VecDeque::new(),
             has_dead_letters: false,
@@ -108,7 +108,7 @@ impl Subscription {
         if is_new && self.owner.options.max_redeliveries.is_none() {
             self.put_redeliveries_first(max);
         }
-        self.shared.owner.slots.lock().deliver(&mut self.queue, max, &mut 0)
+        self.shared.owner.schedule.lock().deliver(&mut self.queue, max, &mut 0)
     }
 
     /// The next messages for any handler, at most `max`. Cancel safe.
@@ -122,10 +122,10 @@ impl Subscription {
             shared.wait_for_lease().await?;
             self.wait_for_dead_letters().await?;
             self.wait_for_save().await?;
-            if shared.owner.slots.lock().is_turn_of_new_messages() {
+            if shared.owner.schedule.lock().is_turn_of_new_messages() {
                 self.look_for_new_messages()?;
             }
-            let step = shared.owner.slots.lock().next(max);
+            let step = shared.owner.schedule.lock().next(max);
             match step {
                 Step::Deliver(delivery) => {
                     self.blocked.end_isolation();
@@ -153,10 +153,11 @@ impl Subscription {
 
     /// Lets messages that are due again pass the new ones that were dispatched ahead.
     fn put_redeliveries_first(&mut self, max: usize) {
-        let due = self.owner.slots.lock().take_redeliveries(max.min(self.owner.options.max_entries), true);
+        let due = self.owner.schedule.lock().take_redeliveries(max.min(self.owner.options.max_entries), true);
         if let Some(due) = due {
             self.queue.push_front(due);
-            if self.owner.options.nack_delay.is_zero() && self.owner.slots.lock().is_turn_of_new_messages() {
+            if self.owner.options.nack_delay.is_zero() && self.owner.schedule.lock().is_turn_of_new_messages()
+            {
                 self.note_blocker(Some(Blocker::Redeliveries));
             }
         }
@@ -164,11 +165,11 @@ impl Subscription {
 
     /// Reads new messages if that needs no wait, so that they can take their turn.
     fn look_for_new_messages(&mut self) -> Result<(), CoreError> {
-        while self.owner.slots.lock().wants_messages() {
+        while self.owner.schedule.lock().wants_messages() {
             let Some(read) = self.table.next().now_or_never() else { break };
             self.take(read?)?;
         }
-        if !self.owner.slots.lock().has_unsent() {
+        if !self.owner.schedule.lock().has_unsent() {
             self.note_blocker(self.blocker());
         } else if self.owner.options.nack_delay.is_zero() {
             self.note_blocker(Some(Blocker::Redeliveries));
@@ -178,14 +179,14 @@ impl Subscription {
 
     /// What keeps the next messages of the table from being read.
     fn blocker(&self) -> Option<Blocker> {
-        if self.owner.slots.lock().is_full() {
+        if self.owner.schedule.lock().is_full() {
             Some(Blocker::Holes)
         } else if self.table.is_full() {
             Some(Blocker::InFlight)
         } else if self.table.is_fetching() {
             Some(Blocker::Fetch)
         } else {
-            self.owner.slots.lock().is_handing_over().then_some(Blocker::HandOver)
+            self.owner.schedule.lock().is_handing_over().then_some(Blocker::HandOver)
         }
     }
 
@@ -198,11 +199,14 @@ impl Subscription {
     /// Waits until there may be something to deliver, and notes why.
     async fn wait(&mut self) -> Result<(), CoreError> {
         let (shared, since) = (self.shared.clone(), Instant::now());
-        let next_redelivery = shared.owner.slots.lock().next_redelivery();
-        let idle =
-            if shared.owner.slots.lock().has_held_messages() { WaitReason::Keys } else { WaitReason::Data };
+        let next_redelivery = shared.owner.schedule.lock().next_redelivery();
+        let idle = if shared.owner.schedule.lock().has_held_messages() {
+            WaitReason::Keys
+        } else {
+            WaitReason::Data
+        };
         let until = next_redelivery.into_iter().chain([since + LONGEST_WAIT]).min().unwrap_or(since);
-        let is_full = shared.owner.slots.lock().is_full();
+        let is_full = shared.owner.schedule.lock().is_full();
         let is_held_up = is_full || self.table.is_full();
         self.note_blocker(self.blocker().filter(|_| shared.has_waiting_handler()));
         let reason = match is_held_up {
@@ -265,17 +269,17 @@ impl Subscription {
     /// Gives the schedule what was read.
     pub(super) fn take(&mut self, read: Read) -> Result<(), CoreError> {
         self.blocked.has_read();
-        let mut slots = self.owner.slots.lock();
+        let mut schedule = self.owner.schedule.lock();
         match read {
-            Read::Opened(latest) => slots.opened(latest),
-            Read::Removed(versions) => slots.read(Delivery::Removed(versions)),
+            Read::Opened(latest) => schedule.opened(latest),
+            Read::Removed(versions) => schedule.read(Delivery::Removed(versions)),
             Read::Followed(Followed::Received(Received::Batch(batch))) => {
                 let committed = self.progress.lock().has_read(&batch);
-                slots.read_batch(batch, committed)?;
+                schedule.read_batch(batch, committed)?;
             }
-            Read::Followed(Followed::Received(Received::Lost(file))) => slots.read(Delivery::Lost(file)),
-            Read::Followed(Followed::Received(Received::End(end))) => slots.read(Delivery::End(end)),
-            Read::Followed(Followed::Version(version)) => slots.read_end_of_version(version),
+            Read::Followed(Followed::Received(Received::Lost(file))) => schedule.read(Delivery::Lost(file)),
+            Read::Followed(Followed::Received(Received::End(end))) => schedule.read(Delivery::End(end)),
+            Read::Followed(Followed::Version(version)) => schedule.read_end_of_version(version),
             Read::Followed(Followed::Nothing) => {}
         }
         Ok(())
@@ -293,7 +297,7 @@ impl Subscription {
     async fn close_unboxed(mut self, reason: CloseReason) -> Result<(), CoreError> {
         // The last delivery may have been the last of its version.
         if let Some(Ok(Read::Followed(Followed::Version(version)))) = self.table.next().now_or_never() {
-            self.owner.slots.lock().read_end_of_version(version);
+            self.owner.schedule.lock().read_end_of_version(version);
         }
         let shared = self.shared.clone();
         let writes = async {
@@ -301,7 +305,7 @@ impl Subscription {
             if let Some(membership) = self.membership.take() {
                 membership.end().await;
             }
-            shared.owner.slots.lock().close(reason, &self.queue);
+            shared.owner.schedule.lock().close(reason, &self.queue);
             shared.owner.lease.end().await?;
             if shared.owner.options.subscription_type.has_members() {
                 Changes::new(&shared.owner).announce().await;
@@ -312,7 +316,7 @@ impl Subscription {
     }
 
     async fn add_last_dead_letters(&mut self) -> Result<(), CoreError> {
-        let refused = self.owner.slots.lock().bury_refused();
+        let refused = self.owner.schedule.lock().bury_refused();
         if (!self.dead_letters.are_waiting() && refused.is_empty()) || self.owner.lease.is_over().is_some() {
             return Ok(());
         }
@@ -324,7 +328,7 @@ impl Subscription {
 
     /// Like [`Subscription::close`], for a consumer that has seen all streams end: the next one counts ends from 0.
     pub(crate) async fn finish(self) -> Result<(), CoreError> {
-        self.owner.slots.lock().ended.is_counted = true;
+        self.owner.schedule.lock().ended.is_counted = true;
         self.close().await
     }
 }

@@ -20,7 +20,7 @@ use crate::table::reading::Content;
 pub(super) struct TableReader {
     lake: Lake,
     options: SubscriptionOptions,
-    slots: Arc<Mutex<Schedule>>,
+    schedule: Arc<Mutex<Schedule>>,
     /// Opens the table, if that isn't done yet.
     opening: JoinSet<Result<Consumer, CoreError>>,
     consumer: Option<Consumer>,
@@ -41,9 +41,9 @@ pub(super) enum Read {
 }
 
 impl TableReader {
-    pub(super) fn new(lake: &Lake, options: &SubscriptionOptions, slots: &Arc<Mutex<Schedule>>) -> Self {
-        let (lake, options, slots) = (lake.clone(), options.clone(), slots.clone());
-        Self { lake, options, slots, opening: JoinSet::new(), consumer: None }
+    pub(super) fn new(lake: &Lake, options: &SubscriptionOptions, schedule: &Arc<Mutex<Schedule>>) -> Self {
+        let (lake, options, schedule) = (lake.clone(), options.clone(), schedule.clone());
+        Self { lake, options, schedule, opening: JoinSet::new(), consumer: None }
     }
 
     /// Starts reading from here.
@@ -57,28 +57,28 @@ impl TableReader {
     }
 
     fn open(&mut self, start: Start, is_in_snapshot: bool) {
-        let (subscription_type, slots) = (self.options.subscription_type, self.slots.clone());
+        let (subscription_type, schedule) = (self.options.subscription_type, self.schedule.clone());
         let wants = move |file| {
-            let slots = slots.lock();
+            let schedule = schedule.lock();
             // The only consumer of a new subscription gets its slot once it is known where the table begins.
-            let is_new = !subscription_type.has_members() && !slots.has(0);
-            is_new || slots.needs_file(subscription_type.slot_of_file(file), file)
+            let is_new = !subscription_type.has_members() && !schedule.has(0);
+            is_new || schedule.needs_file(subscription_type.slot_of_file(file), file)
         };
         // Dead letters keep their keys, and messages that back off hold theirs.
         let with_keys = self.options.consumer.with_keys
             || subscription_type == SubscriptionType::KeyShared
             || self.options.max_redeliveries.is_some()
-            || self.slots.lock().has_backoffs();
+            || self.schedule.lock().has_backoffs();
         let wants_all = subscription_type != SubscriptionType::Shared;
         let selection = Selection { wants: Box::new(wants), wants_all, is_in_snapshot };
         let (lake, mut options) =
             (self.lake.clone(), ConsumerOptions { start, with_keys, ..self.options.consumer.clone() });
         self.consumer = None;
         self.opening = JoinSet::new();
-        let slots = self.slots.clone();
+        let schedule = self.schedule.clone();
         self.opening.spawn(async move {
             // Only here, since the caller may hold this lock.
-            if slots.lock().has_rows {
+            if schedule.lock().has_rows {
                 options.reading.content = Content::Rows;
             }
             Consumer::open_for(&lake, options, selection).await

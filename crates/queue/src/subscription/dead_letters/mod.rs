@@ -70,12 +70,12 @@ impl DeadLetters {
             }
             let (runs, dead) = self.next_commit(left);
             let (seeks, mark_delete) = {
-                let slots = self.owner.slots.lock();
-                (slots.seeks, slots.mark_delete().unwrap_or_default())
+                let schedule = self.owner.schedule.lock();
+                (schedule.seeks, schedule.mark_delete().unwrap_or_default())
             };
             Box::pin(table.add(&dead, seeks, mark_delete)).await?;
             for Dead { messages, .. } in dead {
-                self.owner.slots.lock().buried(&messages);
+                self.owner.schedule.lock().buried(&messages);
             }
             self.waiting.lock().drain(..runs);
             self.owner.changed.notify_one();
@@ -86,7 +86,7 @@ impl DeadLetters {
 
     /// How many of the first `max` runs the next commit is for, and those of their messages that are still unacknowledged.
     fn next_commit(&self, max: usize) -> (usize, Vec<Dead>) {
-        let (waiting, slots) = (self.waiting.lock(), self.owner.slots.lock());
+        let (waiting, schedule) = (self.waiting.lock(), self.owner.schedule.lock());
         let mut positions = HashSet::new();
         // After an ack timeout, two handlers may bury the same message. By the next commit it is acknowledged.
         let fit = waiting.iter().take(max).take_while(|dead| {
@@ -94,7 +94,7 @@ impl DeadLetters {
         });
         let runs = fit.count();
         let open = waiting[..runs].iter().flat_map(|Dead { messages, reason }| {
-            let parts = slots.unacknowledged_parts(messages).into_iter();
+            let parts = schedule.unacknowledged_parts(messages).into_iter();
             parts.map(|messages| Dead { messages, reason: reason.clone() })
         });
         (runs, open.collect())

@@ -50,13 +50,13 @@ const LEAST_WEIGHT: f64 = 1.0 / 64.0;
 
 impl Coordinator {
     /// Renews the cursor's lease from now on.
-    pub(super) fn new(taken: Taken<State>, Owner { lake, options, slots, .. }: &Owner) -> Self {
+    pub(super) fn new(taken: Taken<State>, Owner { lake, options, schedule, .. }: &Owner) -> Self {
         let assignment = Arc::new(Mutex::new(taken.state().clone()));
-        let (kept, slots, lake) = (assignment.clone(), slots.clone(), lake.clone());
+        let (kept, schedule, lake) = (assignment.clone(), schedule.clone(), lake.clone());
         let reading = options.consumer.reading.clone();
         let lease = taken.keep(options.lease, move || {
-            let (own, mut assignment) = (slots.lock().ended, kept.lock().clone());
-            assignment.has_rows |= slots.lock().has_rows;
+            let (own, mut assignment) = (schedule.lock().ended, kept.lock().clone());
+            assignment.has_rows |= schedule.lock().has_rows;
             // A member that is joining hasn't counted any ends yet.
             State { ended: own.max(assignment.ended), ..assignment }.in_table(&lake, &reading)
         });

@@ -91,7 +91,7 @@ impl Membership {
             member.changes.wait(false).await;
         };
         member.changes.announce().await;
-        shared.slots.lock().ended = assignment.ended.for_new_consumer();
+        shared.schedule.lock().ended = assignment.ended.for_new_consumer();
         member.has_joined = true;
         Ok(Self { stop, task: tokio::spawn(member.run(stopped)), settled })
     }
@@ -132,7 +132,7 @@ impl MemberTask {
     async fn run(mut self, mut stopped: oneshot::Receiver<()>) {
         let mut failing_since = None;
         loop {
-            let is_urgent = self.settling.is_some() || self.shared.slots.lock().is_handing_over();
+            let is_urgent = self.settling.is_some() || self.shared.schedule.lock().is_handing_over();
             tokio::select! {
                 biased;
                 _ = &mut stopped => break,
@@ -198,7 +198,7 @@ impl MemberTask {
                 updated?
             }
         };
-        if self.shared.slots.lock().follow(&assignment, self.id) {
+        if self.shared.schedule.lock().follow(&assignment, self.id) {
             self.shared.changed.notify_one();
         }
         let named: Vec<_> = assignment.members().collect();
@@ -238,7 +238,7 @@ impl MemberTask {
 
     /// Saves slots as given back at once, since nobody delivers their messages until then.
     async fn give_back(&mut self) {
-        let given_back = self.shared.slots.lock().given_back();
+        let given_back = self.shared.schedule.lock().given_back();
         // The lease reports a write that fails, and repeats it.
         if given_back.iter().any(|slot| !self.given_back.contains(slot))
             && self.shared.lease.flush().await.is_ok()

@@ -23,7 +23,7 @@ pub(in crate::subscription) struct Owner {
     pub lake: Lake,
     pub options: SubscriptionOptions,
     /// Each write of the lease saves its cursors.
-    pub slots: Arc<Mutex<Schedule>>,
+    pub schedule: Arc<Mutex<Schedule>>,
     pub lease: Lease,
     /// Why this member no longer follows the assignment.
     pub failure: OnceLock<CoreError>,
