@@ -126,7 +126,9 @@ async fn every_second_message_of_many_comes_again(store: &TestStore) {
         producer.append(Batch::from_iter(batch.iter().map(u32::to_string))).await.unwrap();
     }
     producer.finish().await.unwrap();
-    let mut first = open(&lake, quick()).await.unwrap();
+    // An exclusive consumer would be refused if the first one's last renewal were still on its way.
+    let options = SubscriptionOptions { subscription_type: SubscriptionType::Failover, ..quick() };
+    let mut first = open(&lake, options.clone()).await.unwrap();
     for number in &numbers {
         let message = next(&mut first, 1).await;
         assert_eq!(texts(&message), [number.to_string()]);
@@ -145,7 +147,7 @@ async fn every_second_message_of_many_comes_again(store: &TestStore) {
     assert!(cursor.size < 1_000_000, "{} bytes", cursor.size);
     // As if it had crashed. The next one takes fewer gaps, and closes them first.
     drop(first);
-    let mut second = open(&lake, SubscriptionOptions { max_ack_holes: 10, ..quick() }).await.unwrap();
+    let mut second = open(&lake, SubscriptionOptions { max_ack_holes: 10, ..options }).await.unwrap();
     let mut again = Vec::new();
     while again.len() < 25_000 {
         let messages = next(&mut second, 100).await;
