@@ -30,6 +30,8 @@ const OVERLOADED: Case = Case { load: Some(1.15), ..HEALTHY };
 /// The growing batches fill data files, which then share the bandwidth. With larger messages the queue would hold up the
 /// pacer, which the paused clock doesn't allow.
 const FULL_FILES: Case = Case { message_bytes: 15_000, ..OVERLOADED };
+/// Full files too. No line fits the lateness of these runs.
+const DOUBLED: Case = Case { load: Some(2.0), message_bytes: 8_000, ..HEALTHY };
 
 impl Case {
     /// Returns whether the rate is sustained, and whether that is tentative.
@@ -88,7 +90,7 @@ impl Case {
 
 #[test]
 fn an_overload_of_a_minute_is_decided() {
-    assert!(FULL_FILES.is_judged_rightly(2));
+    assert!(FULL_FILES.is_judged_rightly(1) && DOUBLED.is_judged_rightly(1));
 }
 
 #[test]
@@ -107,7 +109,7 @@ fn the_rates_of_error_of_verdicts() {
     let cases = [
         OVERLOADED,
         FULL_FILES,
-        Case { load: Some(2.0), message_bytes: 8_000, ..HEALTHY },
+        DOUBLED,
         Case { seconds: 20, ..OVERLOADED },
         Case { seconds: 5, ..OVERLOADED },
         HEALTHY,
