@@ -52,6 +52,22 @@ fn a_real_queue_in_the_place_of_a_rate_is_refused() {
 }
 
 #[test]
+fn messages_that_are_sent_to_the_table_of_a_running_bench_stay() {
+    let store = Store::start();
+    let bench = store.s3mq(SWEEP).arg("--prefix=joined").spawn();
+    wait_for("its table", || {
+        store.keys().iter().any(|key| key.starts_with("joined/200/_delta_log/")).then_some(())
+    });
+    bench.signal(Signal::STOP);
+    store.s3mq("send --lake-path joined/200").stdin_of("order\n").run().exits(0);
+    bench.signal(Signal::CONT);
+    let bench = bench.finish();
+    bench.check(bench.stderr.contains("is not emptied"), "no warning");
+    let received = store.s3mq("receive --lake-path joined/200").run();
+    received.exits(0).check(received.stdout.contains("order\n"), "the message is gone");
+}
+
+#[test]
 fn kept_tables_can_be_read_and_do_not_pollute_the_next_run() {
     let store = Store::start();
     store.s3mq(SWEEP).arg("--prefix=kept").arg("--keep-data").run().exits(0);

@@ -13,11 +13,13 @@ use crate::model::units::Rate;
 use crate::model::workload::own_stamp_us;
 use crate::transport::Transport;
 use s3mq_queue::storage::{Prefix, StorageError, Store};
-use s3mq_queue::{Lake, Lease, Queue, QueueError};
+use s3mq_queue::{Foreign, Lake, Lease, Queue, QueueError};
 use s3mq_server::Server;
 
 /// How long releasing the lock of the prefix may take. If a bench ends early, this includes emptying its tables.
 const TIDY_GRACE: Duration = Duration::from_secs(2);
+/// How long a bench reads the log of a finished rate's table before it empties that table.
+const LOOK_FOR_REAL_MESSAGES: Duration = Duration::from_secs(5);
 
 pub(crate) struct Tables {
     store: Store,
@@ -115,7 +117,7 @@ impl Transport for Tables {
     async fn clean_up(&self, run: &RunArgs, rate: Rate) -> Result<(), Failure> {
         let tables = self.all(run, rate)?;
         for (index, table) in tables.iter().enumerate() {
-            match s3mq_queue::empty_directory(table).await {
+            match empty_own_table(table, LOOK_FOR_REAL_MESSAGES).await {
                 Ok(None) => {}
                 Ok(Some(left)) => tracing::warn!("{} was emptied, but for {left}", table.describe()),
                 Err(error) => {
@@ -162,11 +164,24 @@ async fn refuse_real_queue(table: &Lake) -> Result<(), Failure> {
     )))
 }
 
+/// Empties a table that this bench created, unless its log shows within `patience` that real messages were sent there too.
+async fn empty_own_table(table: &Lake, patience: Duration) -> Result<Option<Foreign>, QueueError> {
+    let queue = Queue::of_checked(table.clone());
+    if matches!(tokio::time::timeout(patience, queue.has_real_producer()).await, Ok(Ok(true))) {
+        tracing::warn!(
+            "{} is not emptied: another program has sent messages to it during the bench",
+            table.describe()
+        );
+        return Ok(None);
+    }
+    s3mq_queue::empty_directory(table).await
+}
+
 /// Empties a table of a failed rate within `grace`, and subtracts the time that it took from `grace`. The next run of that
 /// rate removes what is left.
 async fn tidy(table: &Lake, grace: &mut Duration) {
     let started = Instant::now();
-    let emptied = tokio::time::timeout(*grace, s3mq_queue::empty_directory(table)).await;
+    let emptied = tokio::time::timeout(*grace, empty_own_table(table, *grace / 4)).await;
     *grace = grace.saturating_sub(started.elapsed());
     let place = table.describe();
     match emptied {

@@ -26,23 +26,29 @@ impl Queue {
     pub fn has_only_test_messages(&self, read_stamp: ReadStamp) -> BoxFuture<'_, Result<bool, Error>> {
         Box::pin(async move {
             let lake = &self.lake.keeping_log();
-            let is_of_tests = match open_if_there(lake).await {
+            Ok(match open_if_there(lake).await {
                 Ok(None) => true,
                 // The kernel can't read the table's `txn`s or files, so only the mark can tell.
                 Ok(Some(table)) if table.snapshot.is_none() => is_marked(&table.metadata),
                 Ok(Some(table)) => {
-                    !has_producer(lake, table.version, DEFAULT_PRODUCER_ID).await?
+                    !has_producer(lake, Some(table.version), DEFAULT_PRODUCER_ID).await?
                         && (is_marked(&table.metadata)
                             || has_only_due_times(&self.lake, &table, read_stamp).await?)
                 }
                 // A preload that is killed leaves gaps in the log.
                 Err(error) if error.is_broken_table() || matches!(error, CoreError::Unsupported { .. }) => {
                     metadata_of_broken_log(lake).await?.as_ref().is_some_and(is_marked)
+                        || is_deleted(lake).await?
                 }
                 Err(error) => return Err(error.into()),
-            };
-            Ok(is_of_tests || is_deleted(lake).await?)
+            })
         })
+    }
+
+    /// For the bench of the `s3mq` command: whether `send`, or a library's producer with the default id, has committed.
+    #[doc(hidden)]
+    pub fn has_real_producer(&self) -> BoxFuture<'_, Result<bool, Error>> {
+        Box::pin(async move { Ok(has_producer(&self.lake.keeping_log(), None, DEFAULT_PRODUCER_ID).await?) })
     }
 }
 

@@ -60,11 +60,15 @@ pub(crate) async fn find_transactions(
     read.await?.map_err(|error| lake.cannot("open", one_line(&error)))
 }
 
-/// Whether the producer with this id has ever committed to the table. Its `txn`s outlive its messages.
-pub(crate) async fn has_producer(lake: &Lake, version: u64, producer: i32) -> Result<bool, CoreError> {
+/// Whether the producer with this id has committed up to a version, or up to the latest. Its `txn`s outlive its messages.
+pub(crate) async fn has_producer(
+    lake: &Lake,
+    version: Option<u64>,
+    producer: i32,
+) -> Result<bool, CoreError> {
     let (place, start) = (lake.clone(), format!("{producer}/"));
     let read = spawn_blocking(move || {
-        let (table, engine) = (snapshot(&place, Some(version))?, engine(&place));
+        let (table, engine) = (snapshot(&place, version)?, engine(&place));
         for actions in table.log_segment().read_actions(&engine, LOG_TXN_SCHEMA.clone())? {
             let actions = actions?.actions.try_into_record_batch()?;
             if transactions(&actions).into_iter().flatten().any(|(app_id, _)| app_id.starts_with(&start)) {
@@ -73,8 +77,7 @@ pub(crate) async fn has_producer(lake: &Lake, version: u64, producer: i32) -> Re
         }
         Ok::<_, delta_kernel::Error>(false)
     });
-    read.await?
-        .map_err(|error| lake.failed(format!("reading version {version} of {}", lake.describe()), &error))
+    read.await?.map_err(|error| lake.failed(format!("reading the log of {}", lake.describe()), &error))
 }
 
 /// The ids and versions of the `txn` actions in a part of the log.
