@@ -70,7 +70,8 @@ fn refuse_unknown_id(lake: &Lake, name: &SubscriptionName, state: &State) -> Res
     let version = state.mark_delete().version;
     let problem = format!(
         "its id has changed since the subscription `{name}` was opened, and the log no longer shows whether it is the same \
-         table; seek the subscription to version {version} if it is, or else to `earliest`"
+         table; if only its schema changed, seek the subscription to version {version}; if it was created again, seek to \
+         `earliest`"
     );
     Err(lake.cannot("consume", problem))
 }
@@ -96,11 +97,12 @@ pub(super) async fn is_stale(
             false
         }
         HadId::No => true,
-        HadId::NotSince(version) => {
+        HadId::Unknown { unchanged_since } => {
             let read_until = state.read_until().version;
             // A new id that was drawn after the last save would have shown in the versions from the position on.
             read_until > table.version + 1
-                || (version < read_until && is_created_after_save(lake, name, table).await?)
+                || (unchanged_since.is_some_and(|version| version < read_until)
+                    && is_created_after_save(lake, name, table).await?)
         }
     })
 }

@@ -11,8 +11,10 @@ use crate::log::lake::Lake;
 pub(crate) enum HadId {
     Yes,
     No,
-    /// Not in this version or later. The log no longer tells what was before.
-    NotSince(u64),
+    /// The log no longer tells. The table has had its current id from the version `unchanged_since` on, if that is known.
+    Unknown {
+        unchanged_since: Option<u64>,
+    },
 }
 
 /// Looks for `id` in the history of `table`. The log's entries are read only if the id has changed within them.
@@ -25,31 +27,29 @@ pub(crate) async fn had_id(lake: &Lake, table: &Opened, id: &str) -> Result<HadI
     if first == Some(current) {
         return Ok(HadId::No);
     }
-    let mut since = match lake.oldest_version().await? {
+    let since = match lake.oldest_version().await? {
         Some(0) => 0,
         _ => lake.oldest_checkpoint().await?.unwrap_or(table.version),
     };
+    let (mut is_complete, mut unchanged_since) = (since == 0, None);
     match protocol_and_metadata_at(lake, since).await? {
         Some((_, oldest)) if oldest.id == id => return Ok(HadId::Yes),
-        Some((_, oldest)) if oldest.id == current => {}
-        oldest => {
+        Some((_, oldest)) if oldest.id == current => unchanged_since = Some(since),
+        _ => {
             let mut entries = Entries::new(lake, since..=table.version);
-            if oldest.is_none() && since > 0 {
-                since = table.version + 1;
-            }
             while let Some(read) = entries.next().await? {
                 match read.parse()?.map(|entry| entry.metadata) {
                     Some(Some(metadata)) if metadata.id == id => return Ok(HadId::Yes),
                     Some(_) => {}
-                    None => since = table.version + 1,
+                    None => is_complete = false,
                 }
             }
         }
     }
-    // The log goes before the property, which a clone of the table would also have.
-    Ok(match since {
-        0 => HadId::No,
-        _ if first == Some(id) => HadId::Yes,
-        _ => HadId::NotSince(since),
+    // A complete log overrules the property, since a clone of a table copies its properties.
+    Ok(match (is_complete, first == Some(id)) {
+        (true, _) => HadId::No,
+        (false, true) => HadId::Yes,
+        (false, false) => HadId::Unknown { unchanged_since },
     })
 }
