@@ -215,7 +215,7 @@ impl State {
         if let Some(table) = &state.table {
             lake.found_table(table, false, state.mark_delete().version)?;
         }
-        state.refuse_other_content(name, &options.consumer.reading)?;
+        state.refuse_other_content(lake, name, &options.consumer.reading)?;
         match (state.subscription_type, state.key.clone()) {
             (existing, _) if existing != subscription_type => {
                 Err(CoreError::OtherType { name: name.clone(), existing })
@@ -229,11 +229,21 @@ impl State {
     }
 
     /// Fails if a consumer would count the saved positions differently: positions of bytes leave out rows without `data`.
-    fn refuse_other_content(&self, name: &SubscriptionName, reading: &Reading) -> Result<(), CoreError> {
+    fn refuse_other_content(
+        &self,
+        lake: &Lake,
+        name: &SubscriptionName,
+        reading: &Reading,
+    ) -> Result<(), CoreError> {
         let differs = match reading.content {
             Content::Rows => reading.rows_are_chosen && !self.has_rows && !self.slots.is_empty(),
-            Content::Bytes => self.has_rows,
-            Content::Any => self.rows_are_chosen,
+            // The low level has always failed with `Unsupported` where it meets rows.
+            Content::Bytes if self.has_rows => {
+                let reason =
+                    format!("the subscription `{name}` was created to deliver rows; open it for rows");
+                return Err(CoreError::Unsupported { action: "read", place: lake.describe(), reason });
+            }
+            Content::Bytes | Content::Any => self.rows_are_chosen,
         };
         let existing = if self.has_rows { "rows" } else { "the bytes in `data`" };
         if differs { Err(CoreError::OtherContent { name: name.clone(), existing }) } else { Ok(()) }
