@@ -121,7 +121,7 @@ pub(crate) enum CoreError {
     )]
     OtherKey { name: SubscriptionName, existing: String },
     #[error(
-        "the subscription `{name}` was created to deliver {existing}; consume it as that, or choose another name"
+        "the subscription `{name}` was created to deliver {existing}; leave the option for rows out, or choose another name"
     )]
     OtherContent { name: SubscriptionName, existing: &'static str },
     #[error(

@@ -28,7 +28,7 @@ impl LeftOutWarning {
             };
             tracing::warn!(
                 "{} is read as the bytes in its column `data`, which leaves out {columns}any row whose `data` is null; \
-                 {} delivers whole rows, except to an existing subscription",
+                 for whole rows, use {} (a subscription then needs a new name)",
                 lake.describe(),
                 lake.store().words(Remedy::Rows)
             );

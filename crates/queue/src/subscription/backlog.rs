@@ -306,7 +306,7 @@ impl Reader {
         }
         file.unwrap_or(Some(nothing)).ok_or_else(|| {
             let problem =
-                format!("a data file of version {} doesn't fit the schema; seek past it", first.version);
+                format!("a data file of version {} doesn't fit the schema; a consumer of that version names the cause", first.version);
             lake.cannot("count the backlog of", problem)
         })
     }

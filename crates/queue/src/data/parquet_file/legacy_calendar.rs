@@ -95,7 +95,7 @@ impl LegacyCalendar {
         let times = times.as_primitive::<Int64Type>();
         if !self.is_utc && times.iter().flatten().any(|time| time < FIRST_DAY_OF_1900 * a_day) {
             return Err("it has a time before 1900 in Spark's legacy calendar, which s3mq converts only if the writer's time \
-                        zone is UTC".to_owned());
+                        zone is UTC; Spark can rewrite it with the rebase mode CORRECTED".to_owned());
         }
         let convert = |time: i64| time.saturating_add(shift_days(time.div_euclid(a_day)) * a_day);
         cast(&times.unary::<_, Int64Type>(convert), array.data_type()).map_err(text)
