@@ -122,6 +122,7 @@ impl ReceivedBatch {
     }
 
     /// The bytes and the key of one message, more cheaply than through a [`BatchPart`]. A row has no bytes.
+    #[inline]
     pub(crate) fn bytes_and_key(&self, message: usize) -> (&[u8], Option<&str>) {
         let (first, chunk) =
             &self.chunks.0[self.chunks.0.partition_point(|(first, _)| *first <= message) - 1];

@@ -79,7 +79,7 @@ fn unix_ms(time: SystemTime) -> i64 {
 }
 
 /// `None` outside the years 1970 to 9999: other writers may put anything into the log.
-pub(super) fn system_time(unix_ms: i64) -> Option<SystemTime> {
+pub(crate) fn system_time(unix_ms: i64) -> Option<SystemTime> {
     (0..253_402_300_800_000).contains(&unix_ms).then(|| UNIX_EPOCH + Duration::from_millis(unix_ms as u64))
 }
 

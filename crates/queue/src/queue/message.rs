@@ -12,6 +12,7 @@ use super::{Error, Receipt};
 use crate::consume::dead_letter::DeadLetter;
 use crate::consume::position::Position;
 use crate::consume::received::{BatchPart, ReceivedBatch};
+use crate::consume::start_at::system_time;
 use crate::data::rows::{JsonRows, Row, Rows};
 use crate::subscription::{Messages, SubscriptionHandle};
 
@@ -20,22 +21,32 @@ use crate::subscription::{Messages, SubscriptionHandle};
 ///
 /// Dropping a subscription's message before [`ack`](Message::ack) is a [`nack`](Message::nack), so an early return or a panic
 /// doesn't hold up the subscription.
-#[derive(Debug)]
 pub struct Message {
-    content: Content,
-    key: Option<String>,
+    /// Its bytes and then its key, in one allocation.
+    buffer: Vec<u8>,
+    key_start: Option<usize>,
+    row: Option<Box<Row>>,
     position: Position,
-    commit_time: Option<SystemTime>,
+    committed_ms: Option<i64>,
     redeliveries: u32,
     generation: u64,
     dead_letter: Option<Box<DeadLetter>>,
     receipt: Receipt,
 }
 
-#[derive(Debug)]
-enum Content {
-    Bytes(Vec<u8>),
-    Row(Box<Row>),
+impl fmt::Debug for Message {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Message")
+            .field("data", &self.data())
+            .field("key", &self.key())
+            .field("position", &self.position)
+            .field("commit_time", &self.commit_time())
+            .field("redeliveries", &self.redeliveries)
+            .field("generation", &self.generation)
+            .field("dead_letter", &self.dead_letter)
+            .field("receipt", &self.receipt)
+            .finish()
+    }
 }
 
 /// If messages are rows: the index of the first in its batch, and one copy that all of them share.
@@ -47,17 +58,19 @@ fn copy_rows(part: &BatchPart<'_>) -> CopiedRows {
 
 impl Message {
     /// The message with this index in a data file's batch, without a receipt.
-    #[inline]
+    #[inline(always)]
     fn copy(batch: &ReceivedBatch, index: usize, rows: &CopiedRows, delivery: Option<&Messages>) -> Self {
         let (bytes, key) = batch.bytes_and_key(index);
+        let key_bytes = key.unwrap_or_default().as_bytes();
+        let mut buffer = Vec::with_capacity(bytes.len() + key_bytes.len());
+        buffer.extend_from_slice(bytes);
+        buffer.extend_from_slice(key_bytes);
         Self {
-            content: match rows {
-                Some((first, rows)) => Content::Row(Box::new(Row::new(rows.clone(), index - first))),
-                None => Content::Bytes(bytes.to_vec()),
-            },
-            key: key.map(str::to_owned),
+            buffer,
+            key_start: key.map(|_| bytes.len()),
+            row: rows.as_ref().map(|(first, rows)| Box::new(Row::new(rows.clone(), index - first))),
             position: batch.position_of(index),
-            commit_time: batch.commit_time(),
+            committed_ms: batch.committed_ms,
             redeliveries: delivery.map_or(0, |messages| messages.redeliveries),
             generation: delivery.map_or(0, |messages| messages.generation),
             dead_letter: batch.dead_letter(index).map(Box::new),
@@ -68,30 +81,26 @@ impl Message {
     /// The only message of a delivery.
     pub(super) fn delivered(only: Messages, subscription: &Arc<SubscriptionHandle>) -> Self {
         let part = only.part();
-        let mut message = Self::copy(part.batch, part.messages.start, &copy_rows(&part), Some(&only));
-        message.receipt = Receipt::new(subscription, only);
-        message
+        let message = Self::copy(part.batch, part.messages.start, &copy_rows(&part), Some(&only));
+        Self { receipt: Receipt::new(subscription, only), ..message }
     }
 
     /// Its content; for a row, its JSON.
     pub fn data(&self) -> &[u8] {
-        match &self.content {
-            Content::Bytes(data) => data,
-            Content::Row(row) => row.json(),
+        match &self.row {
+            Some(row) => row.json(),
+            None => &self.buffer[..self.key_start.unwrap_or(self.buffer.len())],
         }
     }
 
     /// Its columns as a [`Value::Struct`]; `None` if the table's messages are bytes.
     pub fn row(&self) -> Option<Value<'_>> {
-        match &self.content {
-            Content::Bytes(_) => None,
-            Content::Row(row) => Some(row.value()),
-        }
+        self.row.as_ref().map(|row| row.value())
     }
 
     /// Its key, if it has one.
     pub fn key(&self) -> Option<&str> {
-        self.key.as_deref()
+        str::from_utf8(&self.buffer[self.key_start?..]).ok()
     }
 
     /// Its place in the table.
@@ -101,7 +110,7 @@ impl Message {
 
     /// When it was committed, by its writer's clock; `None` if the log doesn't say.
     pub fn commit_time(&self) -> Option<SystemTime> {
-        self.commit_time
+        self.committed_ms.and_then(system_time)
     }
 
     /// How often its subscription delivered it before. After a crash, one delivery may be missing. With `max_redeliveries`,

@@ -76,8 +76,10 @@ impl Receipt {
 
     /// See [`Message::ack`](super::Message::ack).
     pub fn ack(&self) {
-        if let Some(open) = self.take() {
-            open.settle(|subscription, messages| _ = subscription.ack(&messages));
+        match self.take() {
+            Some(ref open) if open.refused.is_empty() => _ = open.subscription.ack(&open.messages),
+            Some(open) => open.settle(|subscription, messages| _ = subscription.ack(&messages)),
+            None => {}
         }
     }
 
@@ -148,7 +150,9 @@ impl Receipt {
 
 impl Drop for Receipt {
     fn drop(&mut self) {
-        if let Some(open) = self.0.get_mut().take() {
+        if self.0.get_mut().is_some()
+            && let Some(open) = self.take()
+        {
             open.fail(Failure::Dropped, None);
         }
     }

@@ -193,7 +193,16 @@ impl Messages {
         }
     }
 
+    /// Whether this holds for the slot of each.
+    pub(super) fn all_slots(&self, holds: impl Fn(Slot) -> bool) -> bool {
+        match &self.slots {
+            InSlots::One(slot) => holds(*slot),
+            InSlots::Each(slots) => slots[self.range.clone()].iter().all(|in_slot| holds(in_slot.slot)),
+        }
+    }
+
     /// The offsets of a run. They reach up to the next message of the slot, so that those of all messages leave no gap.
+    #[inline]
     pub(super) fn offsets(&self) -> Range<Offset> {
         match self.range.clone().next_back() {
             Some(last) => self.batch.position_of(self.range.start).offset()..self.end_of(last),

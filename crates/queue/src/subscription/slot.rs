@@ -39,11 +39,62 @@ fn hashes(part: BatchPart<'_>) -> impl Iterator<Item = u64> {
 
 /// The slot of each message, by its key.
 pub(super) fn slots_by_key(part: BatchPart<'_>) -> Vec<Slot> {
-    hashes(part).map(|hash| (hash % u64::from(SLOTS)) as Slot).collect()
+    let mut slots = Vec::with_capacity(part.messages.len());
+    // Unlike `collect`, this runs as one loop for each chunk.
+    hashes(part).for_each(|hash| slots.push((hash % u64::from(SLOTS)) as Slot));
+    slots
 }
 
 /// Which of a consumer's handlers gets a message, by its key. Independent of the slot: a consumer owns only some of those.
 pub(super) fn handler_by_key(message: BatchPart<'_>, handlers: usize) -> usize {
     let hash = hashes(message).next().unwrap_or(0);
     (hash / u64::from(SLOTS) % handlers as u64) as usize
+}
+
+/// A value for some of the slots, found without a search.
+#[derive(Debug)]
+pub(super) struct BySlot<T>(Vec<Option<T>>);
+
+impl<T> Default for BySlot<T> {
+    fn default() -> Self {
+        Self(Vec::new())
+    }
+}
+
+impl<T> BySlot<T> {
+    pub(super) fn get(&self, slot: Slot) -> Option<&T> {
+        self.0.get(usize::from(slot))?.as_ref()
+    }
+
+    pub(super) fn get_mut(&mut self, slot: Slot) -> Option<&mut T> {
+        self.0.get_mut(usize::from(slot))?.as_mut()
+    }
+
+    pub(super) fn insert(&mut self, slot: Slot, value: T) {
+        let index = usize::from(slot);
+        self.0.resize_with(self.0.len().max(index + 1), || None);
+        self.0[index] = Some(value);
+    }
+
+    pub(super) fn retain(&mut self, mut keeps: impl FnMut(Slot, &mut T) -> bool) {
+        for (slot, value) in self.0.iter_mut().enumerate() {
+            value.take_if(|value| !keeps(slot as Slot, value));
+        }
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = (Slot, &T)> {
+        self.0.iter().enumerate().filter_map(|(slot, value)| Some((slot as Slot, value.as_ref()?)))
+    }
+
+    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (Slot, &mut T)> {
+        self.0.iter_mut().enumerate().filter_map(|(slot, value)| Some((slot as Slot, value.as_mut()?)))
+    }
+
+    pub(super) fn values(&self) -> impl Iterator<Item = &T> {
+        self.0.iter().flatten()
+    }
+
+    pub(super) fn values_mut(&mut self) -> impl Iterator<Item = &mut T> {
+        self.0.iter_mut().flatten()
+    }
 }

@@ -142,6 +142,7 @@ impl Cursor {
     }
 
     /// Messages at these offsets have now been delivered this many times.
+    #[inline]
     pub(super) fn deliver(&mut self, offsets: Range<Offset>, times: u32) {
         self.due.remove(offsets.clone());
         if self.is_open(&offsets) {
@@ -184,6 +185,7 @@ impl Cursor {
     }
 
     /// Acknowledges these offsets. Returns how many of them were not acknowledged before.
+    #[inline]
     pub(super) fn ack(&mut self, offsets: Range<Offset>) -> u64 {
         let length = |gap: Range<Offset>| gap.end.saturating_sub(gap.start) as u64;
         let new = if self.is_open(&offsets) {

@@ -363,7 +363,7 @@ impl Schedule {
                 self.park_held(queue, max);
             }
             let next = take_front(queue, max.max(1))?;
-            if self.slots.delivers_all(&next) {
+            if self.slots.hand_out(&next) {
                 break next;
             }
             if !next.is_run() {
@@ -376,14 +376,14 @@ impl Schedule {
             *left += next.len() - parts.as_slice().iter().map(Messages::len).sum::<usize>();
             if let Some(first) = parts.next() {
                 parts.rev().for_each(|part| queue.push_front(part));
+                if !first.is_counted {
+                    self.slots.count(&first);
+                }
                 break first;
             }
         };
         // A redelivered message may have been read under a lower generation.
         messages.generation = self.slots.generation();
-        if !messages.is_counted {
-            self.slots.count(&messages);
-        }
         if let Some(timeout) = self.options.ack_timeout {
             let (at, failure) = (Instant::now() + timeout, Failure::Dropped.of(&messages));
             messages.runs().for_each(|run| self.redelivery.insert(at, Messages { failure, ..run }));
@@ -398,6 +398,7 @@ impl Schedule {
 }
 
 /// The first messages of a queue, at most `max`.
+#[inline]
 fn take_front(queue: &mut VecDeque<Messages>, max: usize) -> Option<Messages> {
     let Some(longer) = queue.front_mut().filter(|first| first.len() > max) else { return queue.pop_front() };
     let first = longer.slice(0..max);

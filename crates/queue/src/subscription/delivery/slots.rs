@@ -11,7 +11,7 @@ use uuid::Uuid;
 use crate::consume::position::Position;
 use crate::subscription::cursor::{Cursor, Offset, Ranges};
 use crate::subscription::messages::Messages;
-use crate::subscription::slot::Slot;
+use crate::subscription::slot::{BySlot, Slot};
 use crate::subscription::state::SlotRecord;
 
 /// A slot that this consumer owns.
@@ -49,10 +49,14 @@ impl OwnedSlot {
         generation >= self.generation && (!self.is_revoked() || is_pending())
     }
 
+    #[inline]
+    fn count(&mut self, offsets: Range<Offset>, deliveries: u32) {
+        self.cursor.deliver(offsets.clone(), deliveries);
+        self.pending.insert(offsets, ());
+    }
+
+    #[inline]
     fn ack(&mut self, offsets: Range<Offset>, count: u64) -> u64 {
-        if offsets.is_empty() {
-            return 0;
-        }
         self.pending.remove(offsets.clone());
         let new = self.cursor.ack(offsets).min(count);
         self.unacknowledged = self.unacknowledged.saturating_sub(new);
@@ -81,7 +85,7 @@ impl OwnedSlot {
 /// The slots that a consumer owns.
 #[derive(Debug, Default)]
 pub(in crate::subscription) struct Slots {
-    held: BTreeMap<Slot, OwnedSlot>,
+    held: BySlot<OwnedSlot>,
     /// The highest that it ever had, so that the generations of a key never fall.
     generation: u64,
     /// Whether the consumer has closed, and others may take its slots.
@@ -116,7 +120,7 @@ impl Slots {
     pub(super) fn revoke(&mut self, assignment: &BTreeMap<Slot, SlotRecord>, ack_timeout: Option<Duration>) {
         let now = Instant::now();
         self.held.retain(|slot, held| {
-            let Some(record) = assignment.get(slot) else { return true };
+            let Some(record) = assignment.get(&slot) else { return true };
             if record.next_owner.is_some() {
                 held.revoked.get_or_insert(now);
             }
@@ -130,7 +134,7 @@ impl Slots {
 
     /// Whether this consumer owns a slot, which may be revoked.
     pub(super) fn owns(&self, slot: Slot) -> bool {
-        self.held.contains_key(&slot)
+        self.held.get(slot).is_some()
     }
 
     /// The table was opened at this version, to read it for the slots.
@@ -151,7 +155,7 @@ impl Slots {
         }
         let (first, mut is_suspected) = (messages.positions().next(), false);
         messages.by_slot(|slot, _, _| {
-            is_suspected |= self.held.get(&slot).is_some_and(|held| first < held.suspected_until);
+            is_suspected |= self.held.get(slot).is_some_and(|held| first < held.suspected_until);
         });
         is_suspected
     }
@@ -163,7 +167,7 @@ impl Slots {
 
     /// Whether messages of this slot are dispatched.
     pub(crate) fn has(&self, slot: Slot) -> bool {
-        self.held.get(&slot).is_some_and(|held| !held.is_revoked())
+        self.held.get(slot).is_some_and(|held| !held.is_revoked())
     }
 
     /// The position before which all messages of its slots are acknowledged; `None` without slots.
@@ -184,7 +188,7 @@ impl Slots {
 
     /// The parts of these offsets that are still to be dispatched, each with how often it was delivered.
     pub(super) fn unsent(&self, slot: Slot, offsets: &Range<Offset>) -> Vec<(Range<Offset>, u32)> {
-        let held = self.held.get(&slot).filter(|held| !held.is_revoked());
+        let held = self.held.get(slot).filter(|held| !held.is_revoked());
         let unsent =
             |held: &OwnedSlot| held.cursor.gaps_by_deliveries(&(offsets.start.max(held.sent)..offsets.end));
         held.map(unsent).unwrap_or_default()
@@ -194,7 +198,7 @@ impl Slots {
     pub(crate) fn needs_file(&self, slot: Option<Slot>, file: Position) -> bool {
         let offsets = file.rest_of_file();
         let mut held =
-            self.held.iter().filter(|(of, held)| slot.is_none_or(|slot| slot == **of) && !held.is_revoked());
+            self.held.iter().filter(|(of, held)| slot.is_none_or(|slot| slot == *of) && !held.is_revoked());
         held.any(|(_, held)| held.cursor.gaps(&(offsets.start.max(held.sent)..offsets.end)).next().is_some())
     }
 
@@ -207,7 +211,7 @@ impl Slots {
         });
         for (slot, held) in self.held.iter_mut().filter(|(_, held)| !held.is_revoked()) {
             let (from, until) = (offsets.start.max(held.sent), offsets.end.min(held.cursor.read()));
-            let unsent = unsent.get(slot).cloned().unwrap_or(until..until);
+            let unsent = unsent.get(&slot).cloned().unwrap_or(until..until);
             for nothing in [from..unsent.start, unsent.end..until].into_iter().filter(|some| !some.is_empty())
             {
                 held.cursor.ack(nothing);
@@ -218,10 +222,11 @@ impl Slots {
     /// Notes that messages are dispatched to a handler, in table order. `false`, and nothing noted, if a slot of theirs is
     /// revoked.
     pub(super) fn mark_sent(&mut self, messages: &Messages) -> bool {
-        let has_all = self.delivers(messages);
+        let has = |slot| self.held.get(slot).is_some_and(|held| held.has_read(messages));
+        let has_all = !self.is_closed && messages.all_slots(has);
         if has_all {
             messages.by_slot(|slot, offsets, count| {
-                if let Some(held) = self.held.get_mut(&slot) {
+                if let Some(held) = self.held.get_mut(slot) {
                     held.sent = held.sent.max(offsets.end);
                     held.cursor.received(offsets);
                     held.unacknowledged += count;
@@ -242,7 +247,7 @@ impl Slots {
 
     /// Messages of this slot, or of all, can't be read. Returns whether any of them was still to be dispatched.
     pub(super) fn lost(&mut self, slot: Option<Slot>, offsets: &Range<Offset>) -> bool {
-        let held = self.held.iter_mut().filter(|(of, _)| slot.is_none_or(|slot| slot == **of));
+        let held = self.held.iter_mut().filter(|(of, _)| slot.is_none_or(|slot| slot == *of));
         let mut is_news = false;
         for (_, held) in held.filter(|(_, held)| !held.is_revoked() && held.sent < offsets.end) {
             let unsent = offsets.start.max(held.sent)..offsets.end;
@@ -257,17 +262,40 @@ impl Slots {
     pub(super) fn delivers(&self, messages: &Messages) -> bool {
         let mut delivers = !self.is_closed;
         messages.by_slot(|slot, offsets, _| {
-            let held = self.held.get(&slot);
+            let held = self.held.get(slot);
             delivers &= held.is_some_and(|held| held.delivers(&offsets, messages.generation));
         });
         delivers
     }
 
+    /// Counts the delivery of these messages, unless a handler may not get all of them. Returns whether it may.
+    #[inline]
+    pub(super) fn hand_out(&mut self, messages: &Messages) -> bool {
+        // The usual case, with one look at the slot.
+        if messages.len() == 1
+            && !messages.is_counted
+            && !self.is_closed
+            && let Some(held) = self.held.get_mut(messages.slot()).filter(|held| held.has_read(messages))
+        {
+            let offsets = messages.offsets();
+            let is_open = held.cursor.is_open(&offsets);
+            if is_open {
+                held.count(offsets, messages.redeliveries + 1);
+            }
+            return is_open;
+        }
+        let delivers = self.delivers_all(messages);
+        if delivers && !messages.is_counted {
+            self.count(messages);
+        }
+        delivers
+    }
+
     /// Whether a handler may get these messages, and none of them is acknowledged.
-    pub(super) fn delivers_all(&self, messages: &Messages) -> bool {
+    fn delivers_all(&self, messages: &Messages) -> bool {
         let mut delivers = !self.is_closed && !messages.is_empty();
         messages.by_slot(|slot, offsets, _| {
-            let held = self.held.get(&slot).filter(|held| held.cursor.is_open(&offsets));
+            let held = self.held.get(slot).filter(|held| held.cursor.is_open(&offsets));
             delivers &= held.is_some_and(|held| held.delivers(&offsets, messages.generation));
         });
         delivers
@@ -277,7 +305,7 @@ impl Slots {
     fn are_open(&self, messages: &Messages) -> bool {
         let mut are_open = true;
         messages.by_slot(|slot, offsets, _| {
-            let held = self.held.get(&slot);
+            let held = self.held.get(slot);
             are_open &= held.is_some_and(|held| held.cursor.is_open(&offsets));
         });
         are_open
@@ -286,9 +314,8 @@ impl Slots {
     /// Counts a delivery in advance. The handler gets the messages even if their slots are revoked meanwhile.
     pub(super) fn count(&mut self, messages: &Messages) {
         messages.by_slot(|slot, offsets, _| {
-            if let Some(held) = self.held.get_mut(&slot).filter(|held| held.has_read(messages)) {
-                held.cursor.deliver(offsets.clone(), messages.redeliveries + 1);
-                held.pending.insert(offsets, ());
+            if let Some(held) = self.held.get_mut(slot).filter(|held| held.has_read(messages)) {
+                held.count(offsets, messages.redeliveries + 1);
             }
         });
     }
@@ -297,7 +324,7 @@ impl Slots {
     /// A slot that is revoked may be given back already.
     pub(super) fn hold(&mut self, messages: &Messages) {
         messages.by_slot(|slot, offsets, _| {
-            if let Some(held) = self.held.get_mut(&slot).filter(|held| held.has_read(messages)) {
+            if let Some(held) = self.held.get_mut(slot).filter(|held| held.has_read(messages)) {
                 held.pending.insert(offsets, ());
             }
         });
@@ -306,7 +333,7 @@ impl Slots {
     /// Notes that no handler has these messages any more. Ignored for a slot that this consumer has lost since, and got back.
     pub(super) fn release(&mut self, messages: &Messages) {
         messages.by_slot(|slot, offsets, _| {
-            if let Some(held) = self.held.get_mut(&slot).filter(|held| messages.generation >= held.generation)
+            if let Some(held) = self.held.get_mut(slot).filter(|held| messages.generation >= held.generation)
             {
                 held.pending.remove(offsets);
             }
@@ -315,7 +342,7 @@ impl Slots {
 
     /// Notes for the next owner that a run backs off until this Unix second.
     pub(super) fn back_off(&mut self, run: &Messages, due_seconds: u32) {
-        if let Some(held) = self.held.get_mut(&run.slot()) {
+        if let Some(held) = self.held.get_mut(run.slot()) {
             held.cursor.back_off(run.offsets(), due_seconds);
         }
     }
@@ -326,7 +353,7 @@ impl Slots {
             return (None, messages.len());
         }
         let mut each =
-            messages.singles().map(|one| self.held.get(&one.slot())?.cursor.due_seconds(one.offsets().start));
+            messages.singles().map(|one| self.held.get(one.slot())?.cursor.due_seconds(one.offsets().start));
         let first = each.next().flatten();
         (first, 1 + each.take_while(|next| *next == first).count())
     }
@@ -337,19 +364,19 @@ impl Slots {
 
     /// Whether a handler has any of the messages at these offsets.
     pub(super) fn is_pending(&self, slot: Slot, offsets: &Range<Offset>) -> bool {
-        self.held.get(&slot).is_some_and(|held| held.pending.overlaps(offsets))
+        self.held.get(slot).is_some_and(|held| held.pending.overlaps(offsets))
     }
 
     /// The offsets of all messages that handlers have.
     pub(super) fn pending(&self) -> impl Iterator<Item = (Slot, Range<Offset>)> {
         self.held
             .iter()
-            .flat_map(|(slot, held)| held.pending.iter().map(|(offsets, _)| (*slot, offsets.clone())))
+            .flat_map(|(slot, held)| held.pending.iter().map(move |(offsets, _)| (slot, offsets.clone())))
     }
 
     /// Undoes the count of the last delivery of the messages at these offsets.
     pub(super) fn take_back(&mut self, slot: Slot, offsets: Range<Offset>) {
-        if let Some(held) = self.held.get_mut(&slot) {
+        if let Some(held) = self.held.get_mut(slot) {
             held.cursor.take_back(&offsets);
             held.pending.remove(offsets);
         }
@@ -357,7 +384,7 @@ impl Slots {
 
     /// The parts of a run that aren't acknowledged; none if this consumer has lost its slot since.
     pub(crate) fn unacknowledged_parts(&self, run: &Messages) -> Vec<Messages> {
-        let held = self.held.get(&run.slot()).filter(|held| run.generation >= held.generation);
+        let held = self.held.get(run.slot()).filter(|held| run.generation >= held.generation);
         let offsets = run.offsets();
         let parts = held.into_iter().flat_map(|held| held.cursor.gaps(&offsets)).map(|gap| run.within(&gap));
         parts.filter(|part| !part.is_empty()).collect()
@@ -370,7 +397,7 @@ impl Slots {
         }
         let mut new = 0;
         messages.by_slot(|slot, offsets, count| {
-            if let Some(held) = self.held.get_mut(&slot) {
+            if let Some(held) = self.held.get_mut(slot) {
                 new += held.ack(offsets, count);
             }
         });
@@ -379,7 +406,7 @@ impl Slots {
 
     /// Acknowledges all messages of a slot up to the last of these. Returns how many were not acknowledged before.
     pub(super) fn ack_cumulative(&mut self, messages: &Messages) -> u64 {
-        let held = self.held.get_mut(&messages.slot());
+        let held = self.held.get_mut(messages.slot());
         held.map_or(0, |held| held.ack(0..messages.offsets().end, u64::MAX))
     }
 
@@ -422,11 +449,11 @@ impl Slots {
     /// The slots that are given back and have no other owner yet, each with its generation.
     pub(crate) fn given_back(&self) -> Vec<(Slot, u64)> {
         let given_back = self.held.iter().filter(|(_, held)| held.is_given_back());
-        given_back.map(|(slot, held)| (*slot, held.generation)).collect()
+        given_back.map(|(slot, held)| (slot, held.generation)).collect()
     }
 
     /// A revoked slot is given back once nothing of it is pending.
     pub(super) fn records(&self, owner: Uuid, crashes: u32) -> BTreeMap<Slot, SlotRecord> {
-        self.held.iter().map(|(slot, held)| (*slot, held.save(owner, self.is_closed, crashes))).collect()
+        self.held.iter().map(|(slot, held)| (slot, held.save(owner, self.is_closed, crashes))).collect()
     }
 }

@@ -9,7 +9,7 @@ use crate::consume::received::{LostFile, ReceivedBatch};
 use crate::error::CoreError;
 use crate::log::entry::EndOfStream;
 use crate::subscription::messages::Messages;
-use crate::subscription::slot::{Slot, slots_by_key};
+use crate::subscription::slot::slots_by_key;
 use crate::subscription::state::Ended;
 use crate::subscription::{SubscriptionOptions, SubscriptionType};
 
@@ -72,15 +72,21 @@ impl Unsent {
         }
         let by_key = slots_by_key(batch.part(0..batch.len()));
         let are_new = slots.are_new_at(batch.position.offset());
-        let redeliveries = |(number, slot): (usize, &Slot)| match are_new {
-            true => slots.has(*slot).then_some(0),
-            false => {
-                let offset = batch.position_of(number).offset();
-                slots.unsent(*slot, &(offset..offset + 1)).first().map(|(_, times)| *times)
+        let (mut numbers, mut redeliveries) =
+            (Vec::with_capacity(batch.len()), Vec::with_capacity(batch.len()));
+        for (number, slot) in by_key.iter().enumerate() {
+            let times = match are_new {
+                true => slots.has(*slot).then_some(0),
+                false => slots
+                    .unsent(*slot, &batch.position_of(number).offsets(1))
+                    .first()
+                    .map(|(_, times)| *times),
+            };
+            if let Some(times) = times {
+                numbers.push(number as u32);
+                redeliveries.push(times);
             }
-        };
-        let numbers = by_key.iter().enumerate().filter_map(|of| Some((of.0 as u32, redeliveries(of)?)));
-        let (numbers, redeliveries): (Vec<_>, Vec<_>) = numbers.unzip();
+        }
         let of_own: Vec<_> = numbers.iter().map(|number| by_key[*number as usize]).collect();
         let own = batch.select(numbers).map_err(CoreError::Batch)?;
         let mut rest = Messages::of_slots(own, &of_own, generation);
