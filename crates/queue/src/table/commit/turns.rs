@@ -25,14 +25,23 @@ pub(super) struct Turns {
     length: Duration,
     /// Rises with each commit that closely follows the last, and falls with each other one.
     streak: u32,
-    /// When our last commit ended, and how long it took.
+    /// When our last commit ended, and how long a commit usually takes.
     last: (Instant, Duration),
+    /// Whether we have paused since our last commit.
+    has_paused: bool,
 }
 
 impl Turns {
     pub(super) fn new() -> Self {
         let now = Instant::now();
-        Self { rivals: HashSet::new(), began: now, length: MIN_TURN, streak: 0, last: (now, Duration::ZERO) }
+        Self {
+            rivals: HashSet::new(),
+            began: now,
+            length: MIN_TURN,
+            streak: 0,
+            last: (now, Duration::ZERO),
+            has_paused: false,
+        }
     }
 
     /// Notes another writer's entry.
@@ -41,7 +50,9 @@ impl Turns {
             self.rivals.remove(&end.by);
         } else if let Some(origin) = entry.adds.first().and_then(|add| add.origin) {
             self.rivals.insert(origin.by);
-            (self.began, self.length, self.streak) = (Instant::now(), MIN_TURN, 0);
+            // A rival that got through without a pause needs none soon.
+            self.length = if self.has_paused { MIN_TURN } else { self.length.min(3 * MIN_TURN) };
+            (self.began, self.streak) = (Instant::now(), 0);
         }
     }
 
@@ -49,7 +60,9 @@ impl Turns {
     pub(super) fn committed(&mut self, start: Instant) {
         let (gap, took) = (start - self.last.0, start.elapsed());
         self.streak = self.streak.saturating_add_signed(if gap < 2 * took { 1 } else { -1 }).min(MIN_STREAK);
-        self.last = (Instant::now(), took);
+        // One slow commit says little about a round trip.
+        let usual = if self.last.1.is_zero() { took } else { took.min(self.last.1 * 5 / 4) };
+        (self.last, self.has_paused) = ((Instant::now(), usual), false);
     }
 
     /// Pauses if our turn is over.
@@ -60,6 +73,7 @@ impl Turns {
         let (ended, took) = self.last;
         let pause = (MAX_PAUSE_AFTER_A_CONFLICT + ROUND_TRIPS_TO_COMMIT * took).min(MAX_PAUSE);
         tokio::time::sleep_until(ended + pause).await;
+        self.has_paused = true;
         // Pauses that nobody uses get rarer, since the rivals may be idle or dead.
         self.length = 2 * self.began.elapsed();
     }
@@ -88,6 +102,20 @@ mod tests {
             sleep(Duration::from_millis(gap_ms)).await;
         }
         pauses
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_slow_commit_hardly_lengthens_the_pause() {
+        let by = ProducerEpoch { producer: 1, epoch: uuid::Uuid::nil() };
+        let mut turns = Turns { rivals: [by].into(), ..Turns::new() };
+        for took_ms in [8, 8, 8, 600] {
+            let start = Instant::now();
+            sleep(Duration::from_millis(took_ms)).await;
+            turns.committed(start);
+        }
+        let ready = Instant::now();
+        turns.give_way().await;
+        assert_eq!(ready.elapsed(), MAX_PAUSE_AFTER_A_CONFLICT + Duration::from_millis(40));
     }
 
     #[tokio::test(start_paused = true)]
