@@ -131,6 +131,8 @@ pub(crate) fn maintain<'a>(
 
 async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, CoreError> {
     let before = lake.store().requests();
+    // The listing comes first: it takes long, and a producer's checkpoint meanwhile would supersede this round's.
+    let stored = Arc::new(StoredFiles::list(lake, options.deleted_file_retention).await?);
     // Before the table is read: if this process freezes, it must not judge files that it doesn't know.
     let now_ms = lake.store().now_ms();
     let opened = open_for_removal(lake, options.clear_append_only).await?;
@@ -138,7 +140,6 @@ async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, Co
     let entries = opened.version.saturating_sub(last_checkpoint(lake).await?.unwrap_or(0));
     let requests_at_once = (entries / ENTRIES_A_CONNECTION).clamp(1, MAX_CONNECTIONS) as usize;
     let making = CheckpointOptions { requests_at_once, ..CheckpointOptions::default() };
-    let stored = Arc::new(StoredFiles::list(lake, options.deleted_file_retention).await?);
     let listed = stored.clone();
     let is_deleted = Box::new(move |path: &str, removed_ms| listed.is_deleted(path, removed_ms));
     let (mut checkpoints, made) =
