@@ -23,6 +23,8 @@ pub struct Messages {
     /// Whether this delivery is already counted in the cursor.
     pub(super) is_counted: bool,
     pub(super) failure: Failure,
+    /// Whether a handler or an earlier owner set their delay, which an interrupted close must not undo.
+    pub(super) keeps_backoff: bool,
     /// How often they were delivered before. After a crash, one delivery may be missing. With `max_redeliveries`, those that
     /// ended because their consumer was closed are left out.
     pub redeliveries: u32,
@@ -94,6 +96,7 @@ impl Messages {
             is_copy: false,
             is_counted: false,
             failure: Failure::default(),
+            keeps_backoff: false,
             redeliveries: 0,
             generation,
         }

@@ -223,7 +223,9 @@ fn a_batch_that_fails_comes_again_whole() {
 
 #[test]
 fn a_backoff_outlasts_orderly_restarts() {
-    for subscription_type in [Failover, KeyShared] {
+    let (finished, interrupted) = (crate::CloseReason::default(), crate::CloseReason::Interrupted);
+    for (subscription_type, reason) in [(Failover, finished), (KeyShared, finished), (Failover, interrupted)]
+    {
         with_queue(0, async |queue, bucket| {
             bucket.lock().ahead_ms = 360_000;
             send(&queue, &["bob.1", "ann.1", "ann.2"]).await;
@@ -234,7 +236,7 @@ fn a_backoff_outlasts_orderly_restarts() {
             expect(&mut handler, "ann.1").await.nack();
             let since = Instant::now();
             for reads in [true, false, true] {
-                handler.close().await.unwrap();
+                handler.close_with(reason).await.unwrap();
                 handler = builder.clone().open().await.unwrap();
                 if reads {
                     send(&queue, &["eve.1"]).await;

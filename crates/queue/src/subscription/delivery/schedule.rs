@@ -197,7 +197,10 @@ impl Schedule {
                 }
             }
             if reason == CloseReason::Interrupted {
-                let dropped = self.redelivery.runs().filter(|run| run.failure != Failure::Refused);
+                let dropped = self
+                    .redelivery
+                    .runs()
+                    .filter(|run| run.failure != Failure::Refused && !run.keeps_backoff);
                 dropped.for_each(|run| self.slots.take_back(run.slot(), run.offsets()));
             }
         }
@@ -250,7 +253,10 @@ impl Schedule {
                 Some(wait) => {
                     self.hold_keys(&first);
                     // Messages wait as they were last delivered.
-                    self.postpone(Messages { redeliveries: first.redeliveries - 1, ..first }, wait);
+                    self.postpone(
+                        Messages { redeliveries: first.redeliveries - 1, keeps_backoff: true, ..first },
+                        wait,
+                    );
                 }
                 None => self.chosen.push_back(first),
             }
@@ -386,7 +392,9 @@ impl Schedule {
         messages.generation = self.slots.generation();
         if let Some(timeout) = self.options.ack_timeout {
             let (at, failure) = (Instant::now() + timeout, Failure::Dropped.of(&messages));
-            messages.runs().for_each(|run| self.redelivery.insert(at, Messages { failure, ..run }));
+            messages.runs().for_each(|run| {
+                self.redelivery.insert(at, Messages { failure, keeps_backoff: false, ..run })
+            });
         }
         *left += messages.len();
         self.counts.delivered += messages.len() as u64;
@@ -430,7 +438,7 @@ impl Schedule {
 
     /// Has messages come again after `delay`, or as the options say. A delay and a backoff keep the order of their keys.
     pub(crate) fn fail(&mut self, failure: Failure, messages: Messages, delay: Option<Duration>) {
-        let messages = Messages { failure, ..messages };
+        let messages = Messages { failure, keeps_backoff: delay.is_some(), ..messages };
         let backoff = messages.backoff(delay, &self.options);
         self.counts.refused += messages.len() as u64;
         self.slots.release(&messages);
