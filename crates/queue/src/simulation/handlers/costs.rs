@@ -257,6 +257,25 @@ fn a_backoff_outlasts_orderly_restarts() {
 }
 
 #[test]
+fn an_inherited_backoff_does_not_overtake_an_earlier_message_of_its_key() {
+    with_queue(0, async |queue, _| {
+        send(&queue, &["ann.1", "ann.2"]).await;
+        let mut first = subscription(&queue, Failover).open().await.unwrap();
+        let (earlier, later) = (expect(&mut first, "ann.1").await, expect(&mut first, "ann.2").await);
+        earlier.nack_after(30 * SECOND);
+        later.nack_after(5 * SECOND);
+        first.close().await.unwrap();
+        let others = numbered(20);
+        send(&queue, &others).await;
+        let mut busy = subscription(&queue, Failover).open().await.unwrap();
+        for wanted in others.iter().map(String::as_str).chain(["ann.1", "ann.2"]) {
+            expect(&mut busy, wanted).await.ack();
+            sleep(SECOND / 2).await;
+        }
+    });
+}
+
+#[test]
 fn a_backoff_moves_with_its_slot_to_a_member_with_several_handlers() {
     with_queue(0, async |queue, bucket| {
         send(&queue, &numbered(300)).await;

@@ -153,7 +153,7 @@ impl Subscription {
 
     /// Lets messages that are due again pass the new ones that were dispatched ahead.
     fn put_redeliveries_first(&mut self, max: usize) {
-        let due = self.owner.schedule.lock().take_redeliveries(max.min(self.owner.options.max_entries), true);
+        let due = self.owner.schedule.lock().take_redeliveries_ahead(max.min(self.owner.options.max_entries));
         if let Some(due) = due {
             self.queue.push_front(due);
             if self.owner.options.nack_delay.is_zero() && self.owner.schedule.lock().is_turn_of_new_messages()

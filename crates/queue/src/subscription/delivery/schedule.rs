@@ -243,6 +243,14 @@ impl Schedule {
         }
     }
 
+    /// Takes due redeliveries for the front of the only handler's queue. They bypass [`Self::next`], so [`Self::deliver`]
+    /// has to check their keys.
+    pub(crate) fn take_redeliveries_ahead(&mut self, max: usize) -> Option<Messages> {
+        let due = self.take_redeliveries(max, true)?;
+        self.has_held_keys |= !self.key_order.is_idle();
+        Some(due)
+    }
+
     /// Chooses messages that were read, but lets those wait on that backed off under an earlier owner.
     fn choose_or_postpone(&mut self, mut rest: Messages) {
         while !rest.is_empty() {
