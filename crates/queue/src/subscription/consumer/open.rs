@@ -116,6 +116,7 @@ impl Subscription {
             Ok(()) => register(opening.lake(), opening.name()).await,
             failed => failed,
         };
+        #[expect(clippy::expect_used, reason = "the guard holds the subscription only while it begins")]
         let subscription = guard.held.take().expect("it was inserted above");
         match begun {
             Ok(()) => Ok(subscription),
