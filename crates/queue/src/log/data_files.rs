@@ -47,5 +47,13 @@ pub(crate) fn restrict_stats(lake: &Lake, files: &mut [StoredFile]) {
 
 /// The statistics in the footer of a stored file, if they can be read.
 pub(crate) async fn read_stats(lake: &Lake, path: &str, size: u64) -> Option<String> {
-    statistics_in(&lake.read_end_of_file(&lake.prefix().join(path), size, END_BYTES).await.ok()??)
+    let key = lake.prefix().join(path);
+    let end = lake.read_end_of_file(&key, size, END_BYTES).await.ok()??;
+    match statistics_in(&end) {
+        // The footer of hundreds of columns is longer.
+        None if size > END_BYTES => {
+            statistics_in(&lake.read_end_of_file(&key, size, 64 * END_BYTES).await.ok()??)
+        }
+        stats => stats,
+    }
 }

@@ -113,10 +113,10 @@ impl Compaction<'_> {
         let lake = self.lake;
         let fetches: Vec<_> = batches.iter().map(|file| fetch(lake, file, &self.layout)).collect();
         let fetched: Vec<_> = stream::iter(fetches).buffered(GETS_AT_ONCE).collect().await;
-        // A store may refuse one rotten file for ever. If it refuses all, the fault isn't theirs.
-        if let [Fetched::Refused(error), ..] = &fetched[..]
-            && fetched.iter().all(|one| matches!(one, Fetched::Refused(_)))
-        {
+        // A store may refuse a rotten file for ever. If it refuses many, the fault isn't theirs, and a later round merges them.
+        let tolerated = (batches.iter().filter(|file| is_small(file)).count() / 20).max(1);
+        let mut refused = fetched.iter().filter(|one| matches!(one, Fetched::Refused(_)));
+        if let Some(Fetched::Refused(error)) = refused.nth(tolerated) {
             return Err(error.clone());
         }
         let youngest_ms = youngest_fetched_ms(lake, batches, &fetched).await?;
@@ -219,7 +219,9 @@ async fn fetch(lake: &Lake, file: &LiveFile, layout: &Layout) -> Fetched {
 /// checksum.
 async fn open(lake: &Lake, file: &LiveFile, layout: Layout) -> Result<Result<Opened, String>, CoreError> {
     let (key, rows) = (lake.prefix().join(&file.path), file.origin.map(|origin| origin.rows));
-    let Some(body) = lake.read_file(&key).await? else { return Ok(Err("it is no longer there".to_owned())) };
+    let Some(body) = lake.read_file_twice(&key).await? else {
+        return Ok(Err("it is no longer there".to_owned()));
+    };
     let bytes = parquet_file::opening_bytes(&body);
     offload(bytes, move || parquet_file::open(body, rows, &layout)?.with_readable_pages()).await
 }

@@ -159,8 +159,8 @@ async fn a_store_that_falls_silent_while_a_table_is_opened_has_a_stall() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn compaction_leaves_out_a_file_that_is_refused_unless_all_are() {
-    for (which, expected) in [("nth = [2]", Some(4)), ("", None)] {
+async fn compaction_leaves_out_a_file_that_is_refused_unless_many_are() {
+    for (which, expected) in [("nth = [2]", Some(4)), ("nth = [2, 3, 4]", None), ("", None)] {
         let rules =
             format!("[[rule]]\nmethod = 'GET'\nkey = '*/part-*'\n{which}\naction = 'status'\nstatus = 403");
         let faulty = six_batches_retried_for(&rules, DEADLINE).await;
