@@ -5,7 +5,7 @@ loses its time, and one with a zone that follows one without is shifted. The exp
 """
 
 import sys
-from datetime import date, datetime
+from datetime import date, datetime, timezone
 from importlib import import_module
 from typing import Any
 
@@ -35,6 +35,9 @@ def _check_column(pandas: Any, name: object, column: Any) -> None:
     has_fixed_bytes = column.dtype.type is import_module("numpy").bytes_
     if not has_fixed_bytes and (column.dtype != object or pandas.api.types.infer_dtype(column) in _PLAIN):
         return
+    # Comparing values is slow. `infer_dtype` can't spare us that, since it says "date" also if some are datetimes.
+    if not has_fixed_bytes and set(map(type, column.to_numpy())) <= {date, type(None)}:
+        return
     advice = "give it one dtype, or send the rows singly (nothing was sent)"
     try:
         exported = import_module("pyarrow").array(column, from_pandas=True)
@@ -56,5 +59,5 @@ def _is_same(seen: Any, exported: Any) -> bool:
         return all(map(_is_same, seen, exported))
     if isinstance(exported, datetime) and isinstance(seen, datetime) and exported.tzinfo and seen.tzinfo:
         # In the hour that a change of the clocks repeats, times of different zones are never equal.
-        return not seen - exported
+        return not seen - exported.astimezone(timezone.utc)
     return not (isinstance(exported, date) or isinstance(seen, bytes)) or bool(seen == exported)

@@ -7,8 +7,7 @@ use serde_json::Value as Json;
 
 /// Extension types whose stored values mean the same without the type. That doesn't hold for others: pandas stores January
 /// 2026 as 672, and `arrow.bool8` stores true as any number but 0.
-const PLAIN_EXTENSIONS: [&str; 5] =
-    ["arrow.json", "arrow.fixed_shape_tensor", "geoarrow.wkb", "geoarrow.wkt", "ogc.wkb"];
+const PLAIN_EXTENSIONS: [&str; 3] = ["arrow.json", "arrow.fixed_shape_tensor", "ogc.wkb"];
 
 /// The library that has exported a frame or a schema.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -41,6 +40,7 @@ impl Exporter {
             Some("arrow.uuid") if target == Some(&DataType::Utf8) => {
                 return Some("has UUIDs where the table has strings; convert them with str()".to_owned());
             }
+            Some(kind) if kind.starts_with("geoarrow.") => {}
             Some(kind) if kind != "arrow.uuid" && !PLAIN_EXTENSIONS.contains(&kind) => return lacked(kind),
             _ => {}
         }
