@@ -43,7 +43,9 @@ impl Answer {
         })?;
         let (passed, all) = (passing(runs, answer.rate).len(), at(runs, answer.rate).count());
         let (step, context) = (worst.step(answer.rate)?, &worst.context);
-        let verdict = format!("{} {} in {passed} of {all} runs", context.name(step), goal(step, context));
+        let so_far = if answer.decision == Some(Decision::Undecided) { " so far" } else { "" };
+        let verdict =
+            format!("{}{so_far} {} in {passed} of {all} runs", context.name(step), goal(step, context));
         answer.headline = headline(answer.decision, &verdict);
         answer.measured = measured(runs, answer.rate);
         answer.add([Kind::WorstRun(worst.name.clone())]);
