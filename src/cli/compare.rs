@@ -121,7 +121,7 @@ impl BaselineArgs {
         };
         if names.split(',').any(is_replaced) {
             return Err(Failure::usage(format!(
-                "--baseline {names} is in --output-dir, whose results are replaced; give another --output-dir"
+                "--baseline {names} is in --output-dir, where this bench may replace results; keep it elsewhere, or give another --output-dir"
             )));
         }
         let runs = RunSet::named(names, upgrade).map_err(Failure::usage)?;
