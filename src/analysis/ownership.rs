@@ -19,7 +19,7 @@ const RATE_FILES: [(&str, &str); 5] = [
     (".intervals.csv", "time_from_start,"),
     (".raw.csv", "due_us,received_us"),
     (".csv", "time_from_start,p50,"),
-    (".hlog", "#["),
+    (".hlog", "#[latencies in microseconds, s3mq "),
 ];
 /// The same for the files that are about several rates.
 const OTHER_FILES: [(&str, &str); 4] = [

@@ -83,7 +83,9 @@ pub(super) fn check_sweep(sweep: &Config) -> Result<(), Failure> {
 pub(super) fn refuse_foreign(files: impl IntoIterator<Item = PathBuf>) -> Result<(), Failure> {
     let has_content = |file: &Path| file.metadata().is_ok_and(|file| file.is_file() && file.len() > 0);
     let foreign = files.into_iter().find(|file| has_content(file) && !is_ours(file));
-    foreign.map_or(Ok(()), |file| Err(in_the_way(&file, "is no file of s3mq, and results would replace it")))
+    foreign.map_or(Ok(()), |file| {
+        Err(in_the_way(&file, "is damaged or wasn't written by s3mq, and results would replace it"))
+    })
 }
 
 fn in_the_way(path: &Path, problem: &str) -> Failure {

@@ -188,3 +188,10 @@ fn a_transport_that_had_finished_no_rate_joins_the_resumed_bench() {
         fs::remove_dir_all(out.join("kafka")).unwrap();
     }
 }
+
+#[test]
+fn the_histogram_log_of_another_tool_is_not_replaced() {
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("100.hlog"), "#[Logged with jHiccup]\n").unwrap();
+    assert!(bench_in(2030, directory.path(), runs("100", 1)).unwrap_err().message.contains("100.hlog"));
+}
