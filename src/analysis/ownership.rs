@@ -222,13 +222,17 @@ impl RunDirectories {
         };
         let (mut runs, planned) = (Self::default(), usize::from(latest.repeat.unwrap_or(0)));
         for (path, origin) in below.into_iter().zip(&origins) {
+            // A later run with the next number was meant to count, so a gate must not pass without it.
+            let is_later =
+                planned > 0 && origin.as_ref().is_some_and(|origin| origin.key().0 >= latest.order);
             // A damaged run stays in the set, so that reading it fails.
             if origin
                 .as_ref()
                 .is_none_or(|origin| origin.maker_of(&path).is_some_and(|maker| maker.id == latest.id))
             {
                 runs.directories.push(path);
-            } else if (1..=planned).any(|number| number.to_string() == name_of(&path)) {
+            } else if (1..=planned + usize::from(is_later)).any(|number| number.to_string() == name_of(&path))
+            {
                 return Err(format!(
                     "{} is of another bench than the runs beside it; name the directory of each run that you mean",
                     path.display()

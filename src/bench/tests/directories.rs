@@ -195,3 +195,13 @@ fn the_histogram_log_of_another_tool_is_not_replaced() {
     fs::write(directory.path().join("100.hlog"), "#[Logged with jHiccup]\n").unwrap();
     assert!(bench_in(2030, directory.path(), runs("100", 1)).unwrap_err().message.contains("100.hlog"));
 }
+
+#[test]
+fn a_run_that_is_added_to_a_repeat_is_not_dropped() {
+    let directory = tempfile::tempdir().unwrap();
+    bench(directory.path(), "100", 2);
+    bench_in(2031, &directory.path().join("3"), runs("100", 1)).unwrap();
+    assert!(
+        RunDirectories::find(directory.path()).is_err_and(|error| error.contains("3 is of another bench"))
+    );
+}
