@@ -15,7 +15,8 @@ impl Answer {
             Vec::from_iter(store.steps.iter().filter_map(|&step| Some((step, kafka.at(step.rate)?))));
         let &(step, other) = common.iter().rfind(|(step, _)| Some(step.rate) <= limit).or(common.first())?;
         let (context, name) = (store.context, store.context.name(step));
-        let decision = Some(store.decision(store.deciding()?)).filter(|_| !context.objective.is_empty());
+        let decision = Some(store.decision(store.deciding()?))
+            .filter(|decision| !context.objective.is_empty() || *decision == Decision::Undecided);
         let mut answer = Self {
             decision,
             headline: headline(decision, &format!("{}; {}", store.verdict()?, kafka_verdict(store, kafka))),
@@ -40,7 +41,7 @@ impl Answer {
             answer.add([Kind::OneSideCompresses(if context.compresses { name } else { "Kafka" })]);
         }
         answer.add(met.is_none().then_some(Kind::TryTune));
-        answer.add(decision.is_none().then_some(Kind::NoObjective));
+        answer.add(context.objective.is_empty().then_some(Kind::NoObjective));
         answer.add([Kind::Figures {
             rate: step.rate.grouped(),
             interval: interval_name(context.commit_interval()),
