@@ -120,12 +120,14 @@ impl Bench {
             }
         });
         let directory = tempfile::tempdir().unwrap();
-        let config = Config {
+        let mut config = Config {
             rates: vec![self.rate],
             info: self.info.clone(),
             payload_path: self.payload_path.clone(),
             ..config_of("", directory.path())
         };
+        // Emptying a table opens it first, and the paused clock can't delay the requests that open a table.
+        config.output.keep_data = true;
         let (steps, error) = run_sweep(&config, &tables, &launcher, &CancellationToken::new()).await;
         (steps, error, std::mem::take(&mut failures.lock().unwrap()))
     }
