@@ -54,7 +54,7 @@ impl RateFile {
         Some(Self { path, rate, is_partial, is_json, signature })
     }
 
-    /// Those of a directory, with the JSON files first.
+    /// The rates' files in a directory, with the JSON files first.
     pub(crate) fn all_in(directory: &Path) -> Vec<Self> {
         let mut files = Vec::from_iter(entries(directory).filter_map(Self::new));
         files.sort_by_key(|file| (!file.is_json, file.rate));

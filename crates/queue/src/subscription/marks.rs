@@ -48,7 +48,7 @@ pub(crate) async fn slowest_subscription(
             lake.store().unless_full(register(lake, &name)).await.transpose().map_err(failed)?;
         }
         take_from_members(lake, &name, &mut cursor.state).await.map_err(failed)?;
-        // One that is being created, or will begin anew, may begin at version 0.
+        // A subscription that is being created, or will begin anew, may begin at version 0.
         let is_stale = is_stale(lake, &name, &cursor.state, Some(table)).await?;
         marks.push((if is_stale { Position::default() } else { cursor.state.mark_delete() }, name));
     }
