@@ -3,7 +3,6 @@
 mod averages;
 mod bills;
 mod calibration;
-pub(crate) mod clock;
 mod commits;
 mod confidence;
 mod directories;
@@ -101,7 +100,7 @@ async fn linger(actor: &Actor, seconds: u64, is_unanswered: bool) {
 #[test]
 fn each_consumer_gets_all_messages_of_its_topic() {
     let (steps, error) =
-        clock::run(sweep("--producers 4 --consumers 3 --tables 2", Memory::default(), Actor::play));
+        s3mq_testkit::run(sweep("--producers 4 --consumers 3 --tables 2", Memory::default(), Actor::play));
     assert_eq!(error, "");
     let counts: Vec<_> = steps.iter().map(|step| (step.producer.committed, step.consumer.received)).collect();
     assert_eq!(counts, [(500, 1_500), (1_000, 3_000)]);
@@ -112,7 +111,7 @@ fn each_consumer_gets_all_messages_of_its_topic() {
 fn a_dropped_or_doubled_batch_makes_a_rate_lossy() {
     for copies in [0, 2] {
         let memory = Memory { copies: Some(copies), ..Memory::default() };
-        let (steps, _) = clock::run(sweep("", memory, Actor::play));
+        let (steps, _) = s3mq_testkit::run(sweep("", memory, Actor::play));
         let (step, consumer) = (&steps[0], &steps[0].consumer);
         assert_eq!(step.verdict.outcome, Outcome::Lossy);
         assert_eq!(consumer.received + consumer.lost() - consumer.integrity.duplicated(), 500);
@@ -120,7 +119,7 @@ fn a_dropped_or_doubled_batch_makes_a_rate_lossy() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[s3mq_testkit::test]
 async fn a_silent_role_is_named_and_finished_rates_stay() {
     for (silent, is_ready, problem) in [
         (Kind::Producer, true, "the producer has said nothing for 210 s; is it stopped (SIGSTOP) or frozen?"),
@@ -144,7 +143,7 @@ async fn a_silent_role_is_named_and_finished_rates_stay() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[s3mq_testkit::test]
 async fn a_producer_that_reports_may_take_an_hour() {
     let began = Instant::now();
     let (steps, error) = sweep("", Memory::default(), |actor, memory| async move {
@@ -157,7 +156,7 @@ async fn a_producer_that_reports_may_take_an_hour() {
     assert!(began.elapsed() >= Duration::from_secs(7_200));
 }
 
-#[tokio::test(start_paused = true)]
+#[s3mq_testkit::test]
 async fn a_consumer_that_misses_the_drain_deadline_collapses_its_rate_unless_the_store_was_down() {
     for (seconds, is_unanswered, collapses) in
         [(50, false, false), (70, false, true), (170, true, false), (190, true, true)]

@@ -135,7 +135,6 @@ mod tests {
     use s3mq_server::{Model, Server};
 
     use super::*;
-    use crate::bench::tests::clock;
     use crate::transport::delta::connect_store;
 
     #[test]
@@ -146,7 +145,7 @@ mod tests {
         for (lock_ms, words) in [(1_000, "writes delay reads"), (0, "don't noticeably delay")] {
             let model =
                 Some(Model::parse(&format!("name = 'even'\nkey_lock_ms = {lock_ms}\n{times}")).unwrap());
-            let trips = clock::run(async {
+            let trips = s3mq_testkit::run(async {
                 let server = s3mq_server::Config { model, ..s3mq_server::Config::in_memory("s3mq") };
                 let server = Server::start(server).await.unwrap();
                 let keys = server.credentials();

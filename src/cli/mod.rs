@@ -39,12 +39,14 @@ mod transport;
 mod tune;
 mod worker;
 
+use std::ffi::OsString;
 use std::process::ExitCode;
-use std::sync::LazyLock;
+use std::sync::{LazyLock, Once};
 
 use anstream::{AutoStream, ColorChoice};
 use clap::builder::BoolishValueParser;
 use clap::{Arg, ArgAction, CommandFactory, FromArgMatches, Parser, Subcommand};
+use futures::future::BoxFuture;
 
 pub use crate::output::console::say;
 pub use crate::system::signals;
@@ -186,49 +188,75 @@ pub fn main() -> ExitCode {
     s3mq_system::name_process("s3mq");
     if first_process::is_pid_one() {
         return first_process::run().unwrap_or_else(|error| {
-            exit_code(Err(Failure::runtime(format!("cannot run as the first process: {error}"))))
+            exit_code(Err(Failure::runtime(format!("cannot run as the first process: {error}")))).into()
         });
     }
     s3mq_system::raise_file_limit();
     reuse_memory();
+    ExitCode::from(match parse_line(std::env::args_os().collect()) {
+        Ok(Parsed::Command(command)) => run_to_end(command),
+        Ok(Parsed::Done(exit)) => exit_code(Ok(exit)),
+        Err(failure) => exit_code(Err(failure)),
+    })
+}
+
+/// The `main` of a simulated process, which runs on the runtime of its world.
+#[doc(hidden)]
+pub fn simulated_main(arguments: Vec<String>) -> BoxFuture<'static, u8> {
+    static LOGGING: Once = Once::new();
+    LOGGING.call_once(start_logging);
+    let typed = ["s3mq".to_owned()].into_iter().chain(arguments).map(OsString::from);
+    Box::pin(async {
+        exit_code(match parse_line(typed.collect()) {
+            Ok(Parsed::Command(command)) => command.await,
+            Ok(Parsed::Done(exit)) => Ok(exit),
+            Err(failure) => Err(failure),
+        })
+    })
+}
+
+type Work = BoxFuture<'static, Result<Exit, Failure>>;
+
+/// What a command line asks for.
+enum Parsed {
+    Command(Work),
+    /// All is done, since the line asked only for a text, such as the help, or was refused.
+    Done(Exit),
+}
+
+fn parse_line(typed: Vec<OsString>) -> Result<Parsed, Failure> {
     if let Some(role) = storage::variable(crate::launch::local::ROLE_VARIABLE) {
-        return execute(role::run_child(role));
+        return Ok(Parsed::Command(Box::pin(role::run_child(role, typed))));
     }
-    let typed = Vec::from_iter(std::env::args_os());
-    let line = match config_file::expanded(typed.clone(), &Cli::definition()) {
-        Ok(line) => line,
-        Err(failure) => return exit_code(Err(failure)),
-    };
+    let line = config_file::expanded(typed.clone(), &Cli::definition())?;
     let wants_summary = line.iter().any(|word| word == "-h");
     let definition = if wants_summary { help::shortened(Cli::definition()) } else { Cli::definition() };
     let matches = definition.try_get_matches_from(line);
     if let Ok(matches) = &matches {
         mistakes::warn_of_misreadings(&typed, &Cli::definition());
         config_file::remember(matches);
-        if let Err(failure) = transport::refuse_unused(matches, &Cli::definition()) {
-            return exit_code(Err(failure));
-        }
+        transport::refuse_unused(matches, &Cli::definition())?;
     }
     if let Some(file) =
         matches.as_ref().ok().and_then(|matches| config_file::printed(matches, &Cli::definition()))
     {
         say(file.trim_end());
-        return exit_code(Ok(Exit::Ok));
+        return Ok(Parsed::Done(Exit::Ok));
     }
     match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
-        Ok(cli) => cli.run(),
+        Ok(cli) => Ok(Parsed::Command(cli.run())),
         // The help, the version, or a usage error.
         Err(error) => {
             let error = mistakes::with_suggestion(error, &typed, &Cli::definition());
             console::show(&error);
-            exit_code(Ok(if error.use_stderr() { Exit::Usage } else { Exit::Ok }))
+            Ok(Parsed::Done(if error.use_stderr() { Exit::Usage } else { Exit::Ok }))
         }
     }
 }
 
 /// Prints a failure and returns the exit code. A command that succeeded fails if standard output could not be written. A
 /// command that already failed keeps its own message, which says more.
-fn exit_code(outcome: Result<Exit, Failure>) -> ExitCode {
+fn exit_code(outcome: Result<Exit, Failure>) -> u8 {
     let outcome = match outcome {
         Ok(Exit::Ok) => console::check_stdout().map_err(Failure::runtime).map(|()| Exit::Ok),
         outcome => outcome,
@@ -237,7 +265,7 @@ fn exit_code(outcome: Result<Exit, Failure>) -> ExitCode {
         console::complain(&failure.message);
         failure.exit
     });
-    ExitCode::from(exit.code())
+    exit.code()
 }
 
 impl Cli {
@@ -252,12 +280,12 @@ impl Cli {
         DEFINITION.clone()
     }
 
-    fn run(self) -> ExitCode {
+    fn run(self) -> Work {
         // These two commands pass a few large buffers from thread to thread.
         if matches!(self.command, Command::Send(_) | Command::Receive(_)) {
             s3mq_system::share_one_heap();
         }
-        execute(async {
+        Box::pin(async {
             match self.command {
                 Command::Profile(args) => profile::run(args).await,
                 Command::Bench(args) => bench::run(*args).await,
@@ -290,6 +318,10 @@ impl Cli {
 
 /// Runs a command and prints its failure, if it has one.
 pub fn execute(command: impl Future<Output = Result<Exit, Failure>> + Send + 'static) -> ExitCode {
+    run_to_end(Box::pin(command)).into()
+}
+
+fn run_to_end(command: Work) -> u8 {
     start_logging();
     let exit = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
@@ -318,7 +350,7 @@ fn start_logging() {
         .with_writer(|| console::Log)
         // Colours are used if standard error is a terminal that shows them and the user wants them (NO_COLOR, TERM=dumb,
         // CLICOLOR).
-        .with_ansi(AutoStream::choice(&std::io::stderr()) != ColorChoice::Never)
+        .with_ansi(!s3mq_seam::is_simulated() && AutoStream::choice(&std::io::stderr()) != ColorChoice::Never)
         .with_target(false)
         // If standard error can't be written, the subscriber would report that on standard error, and panic.
         .log_internal_errors(false)

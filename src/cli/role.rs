@@ -1,5 +1,6 @@
 //! What producers, consumers and preloads have in common: the flags of their process, and how they are run.
 
+use std::ffi::OsString;
 use std::net::SocketAddr;
 
 use clap::{Args as ClapArgs, Parser};
@@ -172,12 +173,12 @@ struct ChildArgs {
 }
 
 /// Runs this process as the child of a bench.
-pub(super) async fn run_child(role: String) -> Result<Exit, Failure> {
+pub(super) async fn run_child(role: String, typed: Vec<OsString>) -> Result<Exit, Failure> {
     let wrong = |error: &dyn std::fmt::Display| {
         report(Failure::usage(format!("{ROLE_VARIABLE} is not what `s3mq bench` sets ({error}); unset it")))
     };
     let role: Role = serde_json::from_str(&role).map_err(|error| wrong(&error))?;
-    let ChildArgs { storage, .. } = ChildArgs::try_parse().map_err(|error| wrong(&error.kind()))?;
+    let ChildArgs { storage, .. } = ChildArgs::try_parse_from(typed).map_err(|error| wrong(&error.kind()))?;
     let storage =
         StorageArgs { no_hedging: !role.info.hedging, deadlines: role.info.deadlines.requests, ..storage };
     let task = match role.kind {

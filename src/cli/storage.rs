@@ -244,5 +244,7 @@ pub async fn connect_for(
 
 /// The value of an environment variable; `None` if it is unset or empty.
 pub fn variable(name: &str) -> Option<String> {
-    std::env::var(name).ok().filter(|value| !value.is_empty())
+    let value =
+        s3mq_seam::process().map_or_else(|| std::env::var(name).ok(), |process| process.variable(name));
+    value.filter(|value| !value.is_empty())
 }

@@ -95,7 +95,7 @@ impl From<ConsumerError> for Failure {
 mod tests {
     use std::collections::BTreeMap;
 
-    use s3mq_queue::command::sample_errors;
+    use s3mq_queue::fixtures::sample_errors;
 
     use super::*;
 

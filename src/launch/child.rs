@@ -2,12 +2,13 @@
 //! them. Its standard input is held open: if this process ends in any way, it closes, and the child ends too. The child has
 //! its own process group, so that Ctrl-C only reaches the parent, which then ends its children in order.
 
-use std::process::Stdio;
+use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
-use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWriteExt, BufReader};
-use tokio::process::{Child as Process, ChildStdin, Command};
+use s3mq_seam::{BoxFuture, Started};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, AsyncWriteExt, BufReader};
+use tokio::process::Command;
 use tokio::sync::mpsc;
 
 use super::WorkerEvent;
@@ -19,9 +20,9 @@ const GRACE: Duration = Duration::from_secs(2);
 
 /// A child process.
 pub(crate) struct Child {
-    process: Process,
+    process: Box<dyn s3mq_seam::Child>,
     events: mpsc::UnboundedReceiver<std::io::Result<Event>>,
-    stdin: Option<ChildStdin>,
+    stdin: Option<Box<dyn AsyncWrite + Send + Unpin>>,
 }
 
 impl Child {
@@ -33,30 +34,18 @@ impl Child {
         environment: &[(String, String)],
         stderr: Stdio,
     ) -> std::io::Result<Self> {
-        let mut command = Command::new(s3mq_system::this_program()?);
-        command
-            .arg0("s3mq")
-            .args(arguments)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(stderr)
-            .process_group(0)
-            .kill_on_drop(true);
-        // `S3MQ_` variables are options of the parent.
-        for (name, _) in std::env::vars_os() {
-            if name.to_string_lossy().starts_with("S3MQ_") {
-                command.env_remove(name);
-            }
-        }
-        let mut process = command.envs(environment.iter().cloned()).spawn()?;
+        let Started { child, stdin, stdout, stderr } = match s3mq_seam::world() {
+            Some(world) => world.start(arguments, environment),
+            None => Process::start(arguments, environment, stderr)?,
+        };
         let (sender, events) = mpsc::unbounded_channel();
-        if let Some(stdout) = process.stdout.take() {
+        if let Some(stdout) = stdout {
             tokio::spawn(read_events(stdout, sender));
         }
-        if let Some(stderr) = process.stderr.take() {
+        if let Some(stderr) = stderr {
             tokio::spawn(pass_on(name, stderr));
         }
-        Ok(Self { stdin: process.stdin.take(), process, events })
+        Ok(Self { process: child, stdin, events })
     }
 
     /// Returns the next event, or the exit status after the last event. Cancel safe.
@@ -76,7 +65,56 @@ impl Child {
 
     /// Asks the child to end (SIGTERM). Its remaining events can still be read.
     pub(crate) fn ask_to_end(&self) {
-        if let Some(pid) = self.process.id().and_then(|id| Pid::from_raw(id as i32)) {
+        self.process.terminate();
+    }
+
+    /// Ends the child with SIGTERM, or with SIGKILL if it takes longer than [`GRACE`].
+    pub(crate) async fn end(mut self) {
+        self.ask_to_end();
+        if tokio::time::timeout(GRACE, self.process.wait()).await.is_err() {
+            self.process.kill();
+            let _ = self.process.wait().await;
+        }
+    }
+}
+
+/// A process of the operating system.
+struct Process(tokio::process::Child);
+
+impl Process {
+    fn start(
+        arguments: &[String],
+        environment: &[(String, String)],
+        stderr: Stdio,
+    ) -> std::io::Result<Started> {
+        let mut command = Command::new(s3mq_system::this_program()?);
+        command
+            .arg0("s3mq")
+            .args(arguments)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(stderr)
+            .process_group(0)
+            .kill_on_drop(true);
+        // `S3MQ_` variables are options of the parent.
+        for (name, _) in std::env::vars_os() {
+            if name.to_string_lossy().starts_with("S3MQ_") {
+                command.env_remove(name);
+            }
+        }
+        let mut process = command.envs(environment.iter().cloned()).spawn()?;
+        Ok(Started {
+            stdin: process.stdin.take().map(|pipe| Box::new(pipe) as _),
+            stdout: process.stdout.take().map(|pipe| Box::new(pipe) as _),
+            stderr: process.stderr.take().map(|pipe| Box::new(pipe) as _),
+            child: Box::new(Self(process)),
+        })
+    }
+}
+
+impl s3mq_seam::Child for Process {
+    fn terminate(&self) {
+        if let Some(pid) = self.0.id().and_then(|id| Pid::from_raw(id as i32)) {
             // Ignore the error if the child has just ended.
             let _ = kill_process(pid, Signal::TERM);
             // A stopped process handles SIGTERM only once it is continued.
@@ -84,12 +122,12 @@ impl Child {
         }
     }
 
-    /// Ends the child with SIGTERM, or with SIGKILL if it takes longer than [`GRACE`].
-    pub(crate) async fn end(mut self) {
-        self.ask_to_end();
-        if tokio::time::timeout(GRACE, self.process.wait()).await.is_err() {
-            let _ = self.process.kill().await;
-        }
+    fn kill(&mut self) {
+        let _ = self.0.start_kill();
+    }
+
+    fn wait(&mut self) -> BoxFuture<'_, std::io::Result<ExitStatus>> {
+        Box::pin(self.0.wait())
     }
 }
 

@@ -32,7 +32,7 @@ pub(crate) struct Local {
 
 impl Launcher for Local {
     fn load_meter(&self) -> Option<LoadMeter> {
-        Some(LoadMeter::start())
+        (!s3mq_seam::is_simulated()).then(LoadMeter::start)
     }
 
     fn start(&self, role: &Role) -> io::Result<Box<dyn Worker>> {

@@ -56,10 +56,19 @@ pub(crate) fn tell(text: &str) {
 
 /// Wraps `text` for a terminal. In a file or a pipe, a message stays one line, for `grep`.
 pub(super) fn fitted(text: &str, stream: impl IsTerminal + AsFd) -> String {
-    if stream.is_terminal() { wrapped(text, columns(stream)) } else { text.to_owned() }
+    if is_terminal(&stream) { wrapped(text, columns(stream)) } else { text.to_owned() }
+}
+
+/// Whether a stream is a terminal. The streams of a simulated process are pipes, wherever its test runs.
+pub(crate) fn is_terminal(stream: &impl IsTerminal) -> bool {
+    !s3mq_seam::is_simulated() && stream.is_terminal()
 }
 
 fn write_stderr(text: &str) -> io::Result<()> {
+    if let Some(process) = s3mq_seam::process() {
+        process.write_stderr(text);
+        return Ok(());
+    }
     with_bar_hidden(|| stderr().write_all(text.as_bytes()))
 }
 
@@ -71,6 +80,9 @@ pub(crate) fn say_json(value: &impl Serialize) {
 }
 
 fn write_line(line: &str) {
+    if let Some(process) = s3mq_seam::process() {
+        return process.write_stdout(&format!("{line}\n"));
+    }
     with_bar_hidden(|| {
         let mut out = stdout().lock();
         record_write(writeln!(out, "{line}").and_then(|()| out.flush()));
@@ -146,7 +158,7 @@ const LINE_EVERY: Duration = Duration::from_secs(10);
 /// Whether lines on standard error can be overwritten. The log of a CI job would keep every overwritten line.
 pub(crate) fn has_terminal() -> bool {
     let is_set = |name: &str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
-    stderr().is_terminal() && std::env::var_os("TERM").is_none_or(|term| term != "dumb") && !is_set("CI")
+    is_terminal(&stderr()) && std::env::var_os("TERM").is_none_or(|term| term != "dumb") && !is_set("CI")
 }
 
 impl Progress {

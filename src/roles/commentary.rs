@@ -1,6 +1,6 @@
 //! What a role that was started by hand tells a person, beside its events for programs.
 
-use std::io::{IsTerminal, stderr};
+use std::io::stderr;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -9,7 +9,7 @@ use crate::analysis::latency;
 use crate::measure::LatencySummary;
 use crate::model::events::{ConsumerSummary, Event, ProducerSummary};
 use crate::model::units::grouped;
-use crate::output::console::{log, warn};
+use crate::output::console::{is_terminal, log, warn};
 
 /// How much older than the consumer a message may be without a warning. Roles that are started together differ by up to
 /// this much.
@@ -28,7 +28,7 @@ impl Commentary {
         Self {
             started: (!is_in_bench).then(Instant::now),
             has_older_messages: false,
-            sums_up: !quiet && stderr().is_terminal(),
+            sums_up: !quiet && is_terminal(&stderr()),
         }
     }
 

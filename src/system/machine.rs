@@ -84,6 +84,9 @@ pub(crate) fn paused_within(time: Duration) -> Duration {
 /// Starts to measure pauses of this process: a thread wakes ten times a second and notes how late it was woken. If the
 /// thread can't be started, nothing is measured.
 pub fn watch_pauses() {
+    if s3mq_seam::is_simulated() {
+        return;
+    }
     let _ = QUOTA_AT_START.set(cpu_quota());
     let _ = std::thread::Builder::new().name("pauses".to_owned()).spawn(|| {
         loop {
@@ -96,7 +99,7 @@ pub fn watch_pauses() {
 impl ResourceUsage {
     /// The resource usage of this process so far.
     pub fn so_far() -> Self {
-        let quota = cpu_quota();
+        let quota = cpu_quota().filter(|_| !s3mq_seam::is_simulated());
         Self {
             cpu_seconds: cpu_seconds(),
             peak_rss_bytes: s3mq_system::peak_rss_bytes().unwrap_or(0),
@@ -121,6 +124,9 @@ pub fn rss_bytes() -> u64 {
 
 /// Processor time that this process has taken, in seconds.
 pub fn cpu_seconds() -> f64 {
+    if s3mq_seam::is_simulated() {
+        return 0.0;
+    }
     let time = clock_gettime(ClockId::ProcessCPUTime);
     time.tv_sec as f64 + time.tv_nsec as f64 / 1e9
 }

@@ -1,10 +1,12 @@
 //! Watching for SIGINT, SIGTERM, SIGHUP and the end of the parent process.
 
 use std::io::{BufRead, Read};
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
+use futures::FutureExt;
 use rustix::process::Signal;
+use s3mq_seam::Process;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -36,6 +38,9 @@ pub(crate) fn watch_and_read(
     exit_on_stdin_eof: bool,
     lines: impl IntoIterator<Item = oneshot::Sender<String>>,
 ) -> Result<CancellationToken, Failure> {
+    if let Some(process) = s3mq_seam::process() {
+        return Ok(watch_simulated(process, Vec::from_iter(lines)));
+    }
     let cannot = |error: std::io::Error| Failure::runtime(format!("cannot watch for signals: {error}"));
     let mut interrupt = signal(SignalKind::interrupt()).map_err(cannot)?;
     let mut terminate = signal(SignalKind::terminate()).map_err(cannot)?;
@@ -68,6 +73,21 @@ pub(crate) fn watch_and_read(
         }
     });
     Ok(token)
+}
+
+/// A simulated process needn't watch for its parent's end, which kills it.
+fn watch_simulated(process: Arc<dyn Process>, lines: Vec<oneshot::Sender<String>>) -> CancellationToken {
+    let stop = CancellationToken::new();
+    let token = stop.clone();
+    tokio::spawn(async move {
+        let read = async {
+            for sender in lines {
+                let _ = sender.send(process.read_line().await);
+            }
+        };
+        tokio::join!(read, process.terminated().map(|()| stop.cancel()));
+    });
+    token
 }
 
 #[derive(Default)]

@@ -13,7 +13,6 @@
 // The one place that may read the raw clocks; clippy.toml bans them elsewhere.
 #![allow(clippy::disallowed_methods)]
 
-mod simulated;
 mod timer;
 
 use std::fmt;
@@ -21,16 +20,15 @@ use std::str::FromStr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rustix::time::{ClockId, clock_gettime};
+use s3mq_seam::{block_on, is_simulated, world};
 use s3mq_system::{BOOT_CLOCK, boot_id};
 
-#[doc(hidden)]
-pub use simulated::{follow_tokio, follow_tokio_from, sleep_with};
 pub use timer::Timer;
 
 /// Nanoseconds of `CLOCK_MONOTONIC`: since some fixed point of this boot, never stepping back.
 pub fn monotonic_ns() -> u64 {
-    if let Some((ns, _)) = simulated::now() {
-        return ns;
+    if let Some(world) = world() {
+        return world.now().0;
     }
     let now = clock_gettime(ClockId::Monotonic);
     now.tv_sec as u64 * 1_000_000_000 + now.tv_nsec as u64
@@ -38,8 +36,8 @@ pub fn monotonic_ns() -> u64 {
 
 /// Nanoseconds of `CLOCK_BOOTTIME`: like [`monotonic_ns`], but it goes on while the machine is suspended.
 pub fn boottime_ns() -> u64 {
-    if let Some((ns, _)) = simulated::now() {
-        return ns;
+    if let Some(world) = world() {
+        return world.now().0;
     }
     let now = clock_gettime(BOOT_CLOCK);
     now.tv_sec as u64 * 1_000_000_000 + now.tv_nsec as u64
@@ -47,7 +45,7 @@ pub fn boottime_ns() -> u64 {
 
 /// Processor time that this thread has used, in microseconds, without the time that it waited for a processor.
 pub fn thread_cpu_us() -> i64 {
-    if simulated::now().is_some() {
+    if is_simulated() {
         return 0;
     }
     let time = clock_gettime(ClockId::ThreadCPUTime);
@@ -57,8 +55,8 @@ pub fn thread_cpu_us() -> i64 {
 /// The wall clock as Unix time in microseconds. It may step; prefer an [`Anchor`] for anything that
 /// is subtracted.
 pub fn wall_us() -> i64 {
-    if let Some((_, us)) = simulated::now() {
-        return us;
+    if let Some(world) = world() {
+        return world.now().1;
     }
     match SystemTime::now().duration_since(UNIX_EPOCH) {
         Ok(since) => since.as_micros() as i64,
@@ -70,9 +68,10 @@ pub fn wall_us() -> i64 {
 ///
 /// Accurate to the kernel's timer slack (tens of microseconds). A task waits with a [`Timer`].
 pub fn sleep_until_ns(deadline_ns: u64) {
-    let left_ns = deadline_ns.saturating_sub(monotonic_ns());
-    if left_ns > 0 {
-        simulated::sleep(Duration::from_nanos(left_ns));
+    match Duration::from_nanos(deadline_ns.saturating_sub(monotonic_ns())) {
+        Duration::ZERO => {}
+        left if is_simulated() => block_on(tokio::time::sleep(left)),
+        left => std::thread::sleep(left),
     }
 }
 

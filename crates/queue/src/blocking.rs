@@ -1,6 +1,6 @@
-//! Work that would hold up the runtime: delta-rs's kernel, and encoding and decoding of large batches.
+//! Work that would hold up the runtime: encoding and decoding of large batches.
 
-use tokio::task::JoinHandle;
+use s3mq_seam::spawn_blocking;
 
 use crate::error::CoreError;
 
@@ -16,13 +16,4 @@ pub(crate) async fn offload<T: Send + 'static>(
         return Ok(work());
     }
     Ok(spawn_blocking(work).await?)
-}
-
-/// Like tokio's `spawn_blocking`. A simulation waits for the work, which would otherwise race with its tasks.
-pub(crate) fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
-    #[cfg(test)]
-    if crate::simulation::is_running() {
-        return tokio::spawn(std::future::ready(crate::simulation::block(work)));
-    }
-    tokio::task::spawn_blocking(work)
 }

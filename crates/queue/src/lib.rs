@@ -38,13 +38,15 @@ mod compat;
 mod consume;
 mod data;
 mod error;
+#[cfg(any(test, feature = "fixtures"))]
+#[doc(hidden)]
+pub mod fixtures;
 #[doc(hidden)]
 pub mod fuzz;
 mod lease;
 mod log;
 mod produce;
 mod queue;
-mod random;
 mod retention;
 #[cfg(test)]
 mod simulation;

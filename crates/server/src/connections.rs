@@ -16,16 +16,15 @@ use percent_encoding::percent_decode_str;
 use s3s::dto::StreamingBlob;
 use s3s::service::S3Service;
 use s3s::{Body, HttpError, HttpResponse};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::faults::{Link, Plan};
 use super::idle_timeout;
+use super::listener::{Listener, Stream};
 use super::model::LatencyModel;
 use super::objects::refuse;
-use super::proxy::Forwarder;
 use super::refusal::Refusal;
 use super::socket::Socket;
 
@@ -47,12 +46,16 @@ const MAX_HEADER_BYTES: usize = 64 << 10;
 /// Maximum size of a key, as in S3.
 const MAX_KEY_BYTES: usize = 1024;
 
+/// Has another store answer a request.
+pub(super) type Forward =
+    Arc<dyn Fn(Request<Body>) -> BoxFuture<'static, Result<HttpResponse, HttpError>> + Send + Sync>;
+
 #[derive(Clone)]
 pub(super) enum Worker {
     /// This server's own store.
     Own(S3Service),
     /// A proxy to another store.
-    Other(Arc<Forwarder>),
+    Other(Forward),
 }
 
 pub(super) struct Work {
@@ -65,7 +68,7 @@ pub(super) struct Work {
 
 /// Serves until the sender of `stopped` is dropped or used. No connection outlives the returned future, not even if it is
 /// dropped before it completes.
-pub(super) async fn serve(listener: TcpListener, work: Work, mut stopped: oneshot::Receiver<()>) {
+pub(super) async fn serve(mut listener: Listener, work: Work, mut stopped: oneshot::Receiver<()>) {
     let injected: Arc<str> = work.injected().into();
     let work = Arc::new(work);
     let graceful = GracefulShutdown::new();
@@ -73,8 +76,12 @@ pub(super) async fn serve(listener: TcpListener, work: Work, mut stopped: onesho
     let mut said = None;
     loop {
         tokio::select! {
+            biased;
+            _ = &mut stopped => break,
+            // Removes connections that have ended, so that the set doesn't grow for ever.
+            Some(_) = connections.join_next() => {}
             accepted = listener.accept() => match accepted {
-                Ok((stream, _)) => {
+                Ok(stream) => {
                     let connection = graceful.watch(connect(stream, work.clone(), Arc::clone(&injected)));
                     connections.spawn(async move {
                         // Clients may disconnect at any time, so this is not worth a warning.
@@ -91,9 +98,6 @@ pub(super) async fn serve(listener: TcpListener, work: Work, mut stopped: onesho
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                 }
             },
-            // Removes connections that have ended, so that the set doesn't grow for ever.
-            Some(_) = connections.join_next() => {}
-            _ = &mut stopped => break,
         }
     }
     drop(listener);
@@ -104,14 +108,10 @@ pub(super) async fn serve(listener: TcpListener, work: Work, mut stopped: onesho
 }
 
 fn connect(
-    stream: TcpStream,
+    stream: Box<dyn Stream>,
     work: Arc<Work>,
     injected: Arc<str>,
 ) -> http1::Connection<TokioIo<Socket>, Served> {
-    // With Nagle's algorithm a small answer waits some 40 ms for the client's delayed acknowledgement.
-    if let Err(error) = stream.set_nodelay(true) {
-        tracing::warn!("cannot set TCP_NODELAY, small requests will be slow: {error}");
-    }
     let link = work.faults.as_ref().map(|_| Arc::<Link>::default());
     let socket = Socket::new(stream, work.idle_timeout, link.clone());
     http1::Builder::new()
@@ -198,7 +198,7 @@ impl Work {
                     bytes if bytes > MAX_KEY_BYTES => Ok(refuse_key(request, bytes).await),
                     _ => s3.call(request).await,
                 },
-                Worker::Other(forwarder) => Ok(forwarder.forward(request).await),
+                Worker::Other(forward) => forward(request).await,
             }
         };
         match &self.model {

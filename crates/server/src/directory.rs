@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use s3mq_seam::random;
 use s3s::access::{S3Access, S3AccessContext};
 use s3s::dto::{ListObjectsV2Input, SessionCredentials};
 use s3s::{S3Result, s3_error};
 use tokio::time::Instant;
-use uuid::Uuid;
 
 use super::blob::now;
 use super::credentials::Credentials;
@@ -58,7 +58,7 @@ pub(super) struct SessionCheck(pub(super) Sessions, pub(super) String);
 impl Sessions {
     pub(super) fn create(&self, bucket: String) -> SessionCredentials {
         let Credentials { access_key, secret_key } = Credentials::random();
-        let (token, begins) = (Uuid::new_v4().to_string(), Instant::now());
+        let (token, begins) = (random::id().to_string(), Instant::now());
         let credentials = SessionCredentials {
             access_key_id: access_key.clone(),
             secret_access_key: secret_key.clone(),

@@ -179,7 +179,7 @@ impl ObjectFile {
 }
 
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> io::Result<T> {
-    tokio::task::spawn_blocking(work).await.map_err(io::Error::other)?
+    s3mq_seam::spawn_blocking(work).await.map_err(io::Error::other)?
 }
 
 /// Reads the first chunk of a range.

@@ -10,6 +10,7 @@ mod error;
 mod faults;
 mod files;
 mod idle_timeout;
+mod listener;
 mod listing;
 mod model;
 mod multipart;
@@ -35,15 +36,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use s3mq_seam::spawn_blocking;
 use s3s::S3Error;
-use tokio::net::TcpListener;
 use tokio::sync::oneshot;
-use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::task::JoinHandle;
 
 use budget::Budget;
-use connections::{Work, Worker};
+use connections::{Forward, Work, Worker};
 use faults::Plan;
 use files::Files;
+use listener::Listener;
 use model::LatencyModel;
 use proxy::Forwarder;
 use store::Store;
@@ -132,15 +134,27 @@ pub struct Server {
 impl Server {
     /// Starts a server, which accepts connections when this returns. A proxy sends no requests of its own to its store.
     pub async fn start(config: Config) -> Result<Self, ServerError> {
+        let forward = config.upstream.clone().map(|upstream| -> Forward {
+            let forwarder = Arc::new(Forwarder::new(upstream, config.limits.idle_timeout));
+            Arc::new(move |request| {
+                let forwarder = forwarder.clone();
+                Box::pin(async move { Ok(forwarder.forward(request).await) })
+            })
+        });
+        Self::start_in_front_of(config, forward).await
+    }
+
+    /// Like `start`, but `forward` replaces the upstream. The test kit puts faults and models before its own store with it.
+    #[doc(hidden)]
+    pub async fn start_in_front_of(config: Config, forward: Option<Forward>) -> Result<Self, ServerError> {
         if let Some(name) = config.buckets.iter().find(|name| !s3s::path::check_bucket_name(name)) {
             return Err(ServerError::InvalidBucket(name.clone()));
         }
-        let listener = bind(config.listen).await?;
-        let address = listener.local_addr().map_err(|error| ServerError::Listen(config.listen, error))?;
+        let (listener, address) = Listener::bind(config.listen).await?;
         let credentials = config.credentials.unwrap_or_else(Credentials::random);
         let limits = config.limits;
-        let worker = match config.upstream {
-            Some(upstream) => Worker::Other(Arc::new(Forwarder::new(upstream, limits.idle_timeout))),
+        let worker = match forward {
+            Some(forward) => Worker::Other(forward),
             None => {
                 let budget = Budget::new(limits.max_memory_bytes);
                 let (data_dir, buckets) = (config.data_dir, config.buckets);
@@ -192,13 +206,6 @@ impl Server {
             tracing::error!("the embedded S3 server ended abnormally: {panic}");
         }
     }
-}
-
-async fn bind(address: SocketAddr) -> Result<TcpListener, ServerError> {
-    TcpListener::bind(address).await.map_err(|source| match source.kind() {
-        std::io::ErrorKind::AddrInUse => ServerError::AddressInUse(address),
-        _ => ServerError::Listen(address, source),
-    })
 }
 
 fn open(data_dir: Option<PathBuf>, buckets: &[String], budget: Arc<Budget>) -> Result<Store, ServerError> {

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::TryStreamExt;
 use http::header::{IF_MATCH, IF_NONE_MATCH};
+use s3mq_seam::random;
 use s3s::config::{S3Config, StaticConfigProvider};
 use s3s::dto::*;
 use s3s::service::{S3Service, S3ServiceBuilder};
 use s3s::{S3, S3Error, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
-use uuid::Uuid;
 
 use super::blob::{Attributes, now};
 use super::budget::Chunk;
@@ -111,7 +111,7 @@ impl Service {
         work: impl FnOnce(&Store) -> S3Result<T> + Send + 'static,
     ) -> S3Result<T> {
         let store = self.store.clone();
-        tokio::task::spawn_blocking(move || work(&store)).await.map_err(S3Error::internal_error)?
+        s3mq_seam::spawn_blocking(move || work(&store)).await.map_err(S3Error::internal_error)?
     }
 }
 
@@ -435,7 +435,7 @@ impl S3 for Service {
         let (bucket, key) = (input.bucket.clone(), input.key.clone());
         let held = self.store.budget.take(attributes.entry_bytes(&key)).map_err(failed)?;
         let upload = Upload { bucket, key, attributes, parts: BTreeMap::new(), _held: held };
-        let id = Uuid::new_v4().simple().to_string();
+        let id = random::id().simple().to_string();
         self.uploads.0.lock().insert(id.clone(), upload);
         Ok(S3Response::new(CreateMultipartUploadOutput {
             bucket: Some(input.bucket),
@@ -455,7 +455,7 @@ impl S3 for Service {
         let others = self.uploads.with(id, bucket, key, |upload| upload.bytes_without(number))?;
         let left = self.max_object_bytes.saturating_sub(others);
         let piece = receive(input.body, input.content_length, left, &self.store.budget).await?;
-        let tag = Uuid::new_v4().simple().to_string();
+        let tag = random::id().simple().to_string();
         let part = Arc::new(UploadedPart { etag: tag.clone(), modified: now(), piece });
         self.uploads.with(id, bucket, key, |upload| {
             // Other parts may have arrived meanwhile.

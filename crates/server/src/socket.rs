@@ -7,13 +7,13 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
 use tokio::time::{Sleep, sleep};
 
 use super::faults::Link;
+use super::listener::Stream;
 
 pub(super) struct Socket {
-    stream: TcpStream,
+    stream: Box<dyn Stream>,
     /// How long a write may wait for the client to read.
     idle_timeout: Duration,
     /// The timeout of the pending write; `None` if no write is pending.
@@ -22,7 +22,7 @@ pub(super) struct Socket {
 }
 
 impl Socket {
-    pub(super) fn new(stream: TcpStream, idle_timeout: Duration, link: Option<Arc<Link>>) -> Self {
+    pub(super) fn new(stream: Box<dyn Stream>, idle_timeout: Duration, link: Option<Arc<Link>>) -> Self {
         Self { stream, idle_timeout, idle: None, link }
     }
 
@@ -41,7 +41,7 @@ impl Socket {
 impl Drop for Socket {
     fn drop(&mut self) {
         if self.link.as_ref().is_some_and(|link| link.is_reset())
-            && let Err(error) = self.stream.set_zero_linger()
+            && let Err(error) = self.stream.reset_on_drop()
         {
             tracing::warn!("a connection is closed rather than reset: {error}");
         }

@@ -13,9 +13,9 @@ use std::time::SystemTime;
 
 use http::StatusCode;
 use parking_lot::{Mutex, MutexGuard, RwLock};
+use s3mq_seam::random;
 use s3s::dto::{ETag, ETagCondition};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
-use uuid::Uuid;
 
 use super::blob::{Attributes, Blob, Object, ObjectInfo, now};
 use super::budget::{Budget, Chunk};
@@ -138,7 +138,7 @@ impl Store {
         // Checked early to save writing bytes in vain. The check that counts is the one under the lock.
         conditions.check(self.bucket(bucket)?.object(key).as_deref())?;
         let info = ObjectInfo {
-            etag: Uuid::new_v4().simple().to_string(),
+            etag: random::id().simple().to_string(),
             size: pieces.iter().map(|piece| piece.bytes.len() as u64).sum(),
             modified: now(),
             attributes,

@@ -89,7 +89,7 @@ async fn idle_load(bench: &Bench) -> Load {
 #[track_caller]
 fn check_idling(flags: &str) {
     let bench = Bench::at(1, &format!("--autocommit-duration-ms 500 --consumers 2 --subscription a {flags}"));
-    let sent = clock::run_in_steps(10 * clock::STEP, idle_load(&bench));
+    let sent = s3mq_testkit::run(idle_load(&bench));
     let calculated = Deployment::new(&bench.info).idle_load();
     let ratio = bench.info.prices.usd_per_second(calculated) / bench.info.prices.usd_per_second(sent);
     assert!((0.9..=1.1).contains(&ratio), "sent {sent:?}, calculated {calculated:?}");

@@ -4,7 +4,6 @@
 use s3mq_queue::command::measure_round_trips;
 use s3mq_queue::storage::Trip;
 
-use super::clock;
 use super::tables::{Bench, Finished};
 use crate::transport::delta::floor;
 
@@ -59,7 +58,7 @@ fn delayed_small_responses_are_diagnosed() {
     // A store that is slow at everything doesn't get this diagnosis.
     for (methods, is_recognised) in [("'GET'", true), ("['GET', 'PUT']", false)] {
         let bench = bench().rule(&format!("method = {methods}\naction = 'delay'\ndelay_ms = 41"));
-        let trips = clock::run(async {
+        let trips = s3mq_testkit::run(async {
             let (_server, store) = bench.serve().await;
             let (store, prefix) =
                 (crate::transport::delta::connect_store(store).await.unwrap(), "t".parse().unwrap());

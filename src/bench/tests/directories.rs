@@ -27,7 +27,7 @@ fn command_in(
     let (mut config, memory) = (config_of("", directory), Memory::default());
     config.info.begun = format!("{year}-01-01T00:00:00Z");
     config.info.invocation = Some(next_invocation(directory, &config.info.begun));
-    clock::run_in_steps(10 * clock::STEP, async {
+    s3mq_testkit::run(async {
         let of_roles = memory.clone();
         let mut session = Session {
             given: (config.info.run.clone(), config.info.poll.clone()),

@@ -36,7 +36,7 @@ fn each_subscription_gets_each_message_once() {
 #[test]
 fn a_loss_in_one_subscription_is_not_masked_by_another() {
     let memory = Memory { unlucky: Some("search"), ..Memory::default() };
-    let (steps, _) = clock::run(sweep(TWO, memory, Actor::play));
+    let (steps, _) = s3mq_testkit::run(sweep(TWO, memory, Actor::play));
     let step = &steps[0];
     let [billing, search] = [0, 1].map(|index| &step.subscriptions[index].summary);
     let lost = 500 - search.received;
@@ -66,7 +66,7 @@ fn the_backlog_is_that_of_the_slowest_subscription() {
             actor.play(memory).await;
         }
     });
-    let (_, error) = clock::run(run_sweep(&config, &memory, &launcher, &CancellationToken::new()));
+    let (_, error) = s3mq_testkit::run(run_sweep(&config, &memory, &launcher, &CancellationToken::new()));
     assert_eq!(error, "");
     let mut intervals = csv::Reader::from_path(directory.path().join("1000.intervals.csv")).unwrap();
     let backlogs: Vec<_> =
@@ -76,7 +76,7 @@ fn the_backlog_is_that_of_the_slowest_subscription() {
 
 #[test]
 fn no_consumer_takes_over_for_one_of_another_subscription() {
-    let (steps, error) = clock::run(sweep(TWO, Memory::default(), |actor, memory| async move {
+    let (steps, error) = s3mq_testkit::run(sweep(TWO, Memory::default(), |actor, memory| async move {
         if actor.role.kind == Kind::Producer || actor.role.number == 1 {
             return actor.play(memory).await;
         }

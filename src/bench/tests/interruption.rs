@@ -18,7 +18,7 @@ fn interrupt<Play: Future<Output = ()> + Send + 'static>(
     let config = Config { rates: vec!["1000".parse().unwrap()], info, ..config_of("", directory) };
     let (memory, stop) = (Memory::default(), CancellationToken::new());
     let launcher = Fake(|actor| script(actor, memory.clone()));
-    clock::run(async {
+    s3mq_testkit::run(async {
         let interrupting = async {
             sleep(Duration::from_secs_f64(seconds)).await;
             stop.cancel();
@@ -70,7 +70,7 @@ fn the_results_of_an_earlier_bench_stay_and_are_not_mixed_with_the_partial_ones(
         let directory = tempfile::tempdir().unwrap();
         let (path, memory) = (directory.path().to_owned(), Memory::default());
         let launcher = Fake(|actor: Actor| actor.play(memory.clone()));
-        clock::run(run_sweep(&config_of("", &path), &memory, &launcher, &CancellationToken::new()));
+        s3mq_testkit::run(run_sweep(&config_of("", &path), &memory, &launcher, &CancellationToken::new()));
         let read = || {
             ["summary.csv", "1000.json", "1000.hlog", "1000.csv"]
                 .map(|name| fs::read(path.join(name)).unwrap())

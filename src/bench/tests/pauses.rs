@@ -52,7 +52,7 @@ fn a_consumer_that_stays_a_little_slower_after_its_pause_degrades_the_rate() {
     let mut bench =
         bench("").rule("method = 'GET'\nkey = '*.parquet'\nafter = 3\naction = 'delay'\ndelay_ms = 400");
     bench.info.objective = vec!["max<300ms".to_owned()];
-    let finished = bench.in_long_steps().run();
+    let finished = bench.run();
     finished.is("degrading");
     finished.has("/consumer/latency/max_us", 0.0..=300_000.0);
     finished.says("never caught up, so the latencies leave out");

@@ -63,8 +63,7 @@ fn files_get_full_by_the_size_of_rows_and_not_of_their_json() {
 fn a_plan_knows_of_statistics() {
     // The producers race for the first and the last versions. In a minute, the PUTs that they lose have little weight.
     let (orders, flags) = (Orders::new(100, 0), "--producers 4 --group-commit --seconds-to-stream 60");
-    let (plan, finished) =
-        check_bench(&orders.bench(100, flags).in_long_steps(), Some(&orders.records), flags);
+    let (plan, finished) = check_bench(&orders.bench(100, flags), Some(&orders.records), flags);
     // The leader reads the statistics of three files for each commit.
     finished.has("/loads/uploads/gets", 2.9..=3.1);
     is_near(plan.bill[0].parts.data, finished.number("/bill/parts/data"), 0.01);
@@ -76,9 +75,9 @@ fn a_plan_knows_of_statistics() {
 #[test]
 fn footers_do_not_shrink_at_the_average_rate() {
     let orders = Orders::new(100, 0);
-    let mut peak = orders.bench(100, "--seconds-to-stream 8").in_long_steps();
+    let mut peak = orders.bench(100, "--seconds-to-stream 8");
     peak.info.average_rate = "5".parse().ok();
-    let average = orders.bench(5, "--seconds-to-stream 8").in_long_steps();
+    let average = orders.bench(5, "--seconds-to-stream 8");
     let [calculated, counted] = [peak, average].map(|bench| bench.run().number("/bill/floor/storage"));
     is_near(calculated, counted, 0.1);
 }
@@ -86,7 +85,7 @@ fn footers_do_not_shrink_at_the_average_rate() {
 #[test]
 fn kafka_is_estimated_from_the_json() {
     let orders = Orders::new(100, 1_000);
-    let mut bench = orders.bench(100, "--seconds-to-stream 2").in_long_steps();
+    let mut bench = orders.bench(100, "--seconds-to-stream 2");
     bench.info.kafka_prices.replicas = 3_u16.try_into().ok();
     let plan = Plan::new(&bench.info, Some(&orders.records), &[bench.rate], 1, &defaults(), true).unwrap();
     let planned = json!(plan.rates[0].kafka);

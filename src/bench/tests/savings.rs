@@ -13,7 +13,7 @@ const TOLERANCE: f64 = 0.15;
 
 /// A bench on a store that is about as slow as S3 Standard.
 fn bench(rate: u32, flags: &str) -> Bench {
-    let bench = Bench::at(rate, &format!("--seconds-to-stream 30 {flags}")).in_long_steps();
+    let bench = Bench::at(rate, &format!("--seconds-to-stream 30 {flags}"));
     bench.delaying("PUT", "*", 50).delaying("GET", "*.parquet", 20)
 }
 

@@ -56,7 +56,7 @@ fn start_consumer(queue: &Queue, name: &str) {
 #[test]
 fn producers_that_start_together_stop_racing_for_versions() {
     let bench = like_s3("");
-    let sent = clock::run(async {
+    let sent = s3mq_testkit::run(async {
         let (_server, config) = bench.serve().await;
         let (store, queue) = connect(&config).await;
         start_producers(&queue, 20.0).await;
@@ -72,7 +72,7 @@ fn producers_that_start_together_stop_racing_for_versions() {
 #[test]
 fn producer_roles_that_start_together_stop_racing_too() {
     let (bench, rate, stop) = (like_s3(""), "4".parse().unwrap(), CancellationToken::new());
-    let conflicts: u64 = clock::run_in_steps(5 * clock::STEP, async {
+    let conflicts: u64 = s3mq_testkit::run(async {
         let settings = Settings {
             anchor: s3mq_clock::Anchor::now(),
             schedule: Schedule::Paced {
@@ -115,7 +115,7 @@ fn quiet_services_cost_little_more_than_their_messages_need_and_what_a_bench_say
     );
     let mut bench = like_s3(&flags);
     bench.rate = "4.5".parse().unwrap();
-    let load = clock::run(async {
+    let load = s3mq_testkit::run(async {
         let (_server, config) = bench.serve().await;
         let ((producers, written), (consumers, read)) = (connect(&config).await, connect(&config).await);
         start_producers(&written, 1.5).await;

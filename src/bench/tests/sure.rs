@@ -55,10 +55,8 @@ fn auto_ends_all_producers_after_the_same_message_once_the_objective_is_decided(
         let config = Config { rates: vec!["200".parse().unwrap()], info, ..config_of("", directory.path()) };
         let memory = Memory::default();
         let launcher = Fake(|actor: Actor| actor.play(memory.clone()));
-        let (steps, error) = clock::run_in_steps(
-            5 * clock::STEP,
-            run_sweep(&config, &memory, &launcher, &CancellationToken::new()),
-        );
+        let (steps, error) =
+            s3mq_testkit::run(run_sweep(&config, &memory, &launcher, &CancellationToken::new()));
         assert_eq!(error, "");
         let (step, sent) = (&steps[0], steps[0].producer.sending_seconds);
         assert!(seconds.contains(&sent) && sent.fract() == 0.0, "{objective}: {sent} s");

@@ -1,10 +1,11 @@
-//! One rate over Delta tables on the embedded store, on a paused clock. A request takes a millisecond at most, unless a
+//! One rate over Delta tables on the embedded store, on a paused clock. A request takes no time, unless a
 //! fault rule delays it.
 
 use std::sync::Mutex;
 
 use s3mq_queue::storage;
-use s3mq_server::{Faults, Server};
+use s3mq_server::Server;
+use s3mq_testkit::{S3, run_seeded, set_round_trip};
 use serde_json::Value;
 
 use super::*;
@@ -16,8 +17,8 @@ pub(super) struct Bench {
     pub(super) rate: Rate,
     pub(super) info: RunInfo,
     pub(super) payload_path: Option<PathBuf>,
-    rules: String,
-    step: Duration,
+    store: S3,
+    seed: u64,
 }
 
 impl Bench {
@@ -25,27 +26,17 @@ impl Bench {
         // Checkpoints are made by processes.
         let info = info_of(&format!("--checkpoint-interval 0 {flags}"));
         let rate = rate.to_string().parse().unwrap();
-        Self { rate, info, payload_path: None, rules: String::new(), step: clock::STEP }
+        Self { rate, info, payload_path: None, store: S3::default(), seed: 0 }
     }
 
-    /// Uses longer clock steps, for a long run in which the requests matter and the latencies don't.
-    pub(super) fn in_long_steps(self) -> Self {
-        self.in_steps_of(5 * clock::STEP)
-    }
-
-    pub(super) fn in_steps_of(self, step: Duration) -> Self {
-        Self { step, ..self }
-    }
-
-    /// Seeds the random draws of the fault rules.
+    /// Seeds the world, and with it the random draws of the fault rules.
     pub(super) fn seeded(self, seed: usize) -> Self {
-        Self { rules: format!("seed = {seed}\n{}", self.rules), ..self }
+        Self { seed: seed as u64, ..self }
     }
 
     /// Adds a fault rule. Its times count from about 50 ms before the first message is due.
-    pub(super) fn rule(mut self, rule: &str) -> Self {
-        self.rules += &format!("[[rule]]\n{rule}\n");
-        self
+    pub(super) fn rule(self, rule: &str) -> Self {
+        Self { store: self.store.rule(rule), ..self }
     }
 
     /// Delays the requests that match, once the tables are open.
@@ -67,7 +58,7 @@ impl Bench {
 
     /// Runs the bench to its end, which it must reach.
     pub(super) fn run(&self) -> Finished {
-        let (steps, error, failures) = clock::run_in_steps(self.step, self.sweep());
+        let (steps, error, failures) = run_seeded(self.seed, self.sweep());
         assert!(error.is_empty(), "{error}: {failures:?}");
         let file: Value = serde_json::from_slice(&output::rate_json(&self.info, &steps[0])).unwrap();
         Finished {
@@ -80,14 +71,13 @@ impl Bench {
 
     /// Runs the bench until all roles have ended. Returns the roles that failed.
     pub(super) fn failures(&self) -> Vec<Failed> {
-        clock::run_in_steps(self.step, self.sweep()).2
+        run_seeded(self.seed, self.sweep()).2
     }
 
     /// Starts the store.
     pub(super) async fn serve(&self) -> (Server, storage::Config) {
-        let faults = (!self.rules.is_empty()).then(|| Faults::parse(&self.rules).unwrap());
-        let server = s3mq_server::Config { faults, ..s3mq_server::Config::in_memory("s3mq") };
-        let server = Server::start(server).await.unwrap();
+        set_round_trip(Duration::ZERO);
+        let server = self.store.start().await;
         let (keys, timeouts) = (server.credentials(), self.info.deadlines.requests);
         let store =
             storage::Config::of_server(&server.endpoint(), "s3mq", &keys.access_key, &keys.secret_key);
@@ -126,7 +116,7 @@ impl Bench {
             payload_path: self.payload_path.clone(),
             ..config_of("", directory.path())
         };
-        // Emptying a table opens it first, and the paused clock can't delay the requests that open a table.
+        // Some rules leave a store on which no table can be emptied.
         config.output.keep_data = true;
         let (steps, error) = run_sweep(&config, &tables, &launcher, &CancellationToken::new()).await;
         (steps, error, std::mem::take(&mut failures.lock().unwrap()))

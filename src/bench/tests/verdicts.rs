@@ -6,7 +6,6 @@ use super::*;
 use crate::model::units::Seconds;
 
 /// A store sends limited bodies in pieces of 50 ms. A step that didn't divide that time would lower its bandwidth.
-const STEP: Duration = Duration::from_millis(25);
 const RATE: u32 = 100;
 
 /// Each seed takes the next value of each list.
@@ -27,8 +26,7 @@ struct Case {
 
 const HEALTHY: Case = Case { load: None, seconds: 60, message_bytes: 1_000, stalls: false };
 const OVERLOADED: Case = Case { load: Some(1.15), ..HEALTHY };
-/// The growing batches fill data files, which then share the bandwidth. With larger messages the queue would hold up the
-/// pacer, which the paused clock doesn't allow.
+/// The growing batches fill data files, which then share the bandwidth.
 const FULL_FILES: Case = Case { message_bytes: 15_000, ..OVERLOADED };
 /// This case fills data files too. No line fits the lateness of these runs.
 const DOUBLED: Case = Case { load: Some(2.0), message_bytes: 8_000, ..HEALTHY };
@@ -42,7 +40,7 @@ impl Case {
             "--seconds-to-stream {seconds} --autocommit-duration-ms {interval_ms} --arrival {arrival} --seed {seed} \
              --message-size {message_bytes}"
         );
-        let mut bench = Bench::at(RATE, &flags).seeded(seed).in_steps_of(STEP).drain_seconds(200);
+        let mut bench = Bench::at(RATE, &flags).seeded(seed).drain_seconds(200);
         // At twice the capacity, an upload takes a minute.
         bench.info.deadlines.requests.request_timeout_seconds = Seconds::whole(100);
         for (ms, probability) in TAILS[seed % 2] {

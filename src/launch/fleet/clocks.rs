@@ -59,7 +59,7 @@ pub(super) struct Beacon {
 
 impl Beacon {
     pub(super) fn new(run: &Run) -> Self {
-        Self { id: Uuid::new_v4(), is_listed: run.bucket.locks_keys() }
+        Self { id: s3mq_seam::random::id(), is_listed: run.bucket.locks_keys() }
     }
 
     fn directory(self, run: &Run) -> Key {
@@ -115,7 +115,7 @@ pub(super) async fn read(
     let (began, mut reads) = (Instant::now(), Vec::new());
     while began.elapsed() < READING || reads.len() < MIN_READS {
         // The pause is random, so that some reads come just before a write and some just after.
-        sleep(pause.mul_f64(rand::random_range(0.5..1.5))).await;
+        sleep(pause.mul_f64(0.5 + s3mq_seam::random::fraction())).await;
         let sent_us = clock.now_us();
         // The beacon is gone if the leader has ended the run, and a cluster may not list it in the middle of a write.
         reads.push(beacon.count(run).await?.map(|count| Probe::answered(2 * count + 1, sent_us, clock)));

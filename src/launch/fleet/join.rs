@@ -94,7 +94,7 @@ impl Registration {
             cpu_quota: s3mq_limits::cpu_quota().map(|quota| quota.processors),
             max_open_files: getrlimit(Resource::Nofile).current,
         };
-        Self { build: build.to_owned(), id: Uuid::new_v4(), only, has_kafka: false, host }
+        Self { build: build.to_owned(), id: s3mq_seam::random::id(), only, has_kafka: false, host }
     }
 
     pub(crate) fn parse_name(name: &str) -> Result<String, &'static str> {
@@ -209,7 +209,7 @@ pub(super) struct Claim {
 
 impl Claim {
     pub(super) async fn take(run: &Run, build: &str) -> Result<Self, Failure> {
-        let (build, id) = (build.to_owned(), Uuid::new_v4());
+        let (build, id) = (build.to_owned(), s3mq_seam::random::id());
         let manifest = Manifest { build, id, leader: own_name(), beat: 0, call: 0, phase: Phase::Gathering };
         run.put(MANIFEST, &manifest, PutMode::Create).await?;
         // The answer doesn't say who won: a retry is refused after its own first attempt.

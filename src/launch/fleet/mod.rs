@@ -39,7 +39,7 @@ const GRACE: Duration = Duration::from_secs(4);
 
 /// Sleeps for about `mean`. The jitter keeps hosts out of step with each other and with the commits.
 async fn pause(mean: Duration) {
-    tokio::time::sleep(mean.mul_f64(rand::random_range(0.8..1.2))).await;
+    tokio::time::sleep(mean.mul_f64(0.8 + 0.4 * s3mq_seam::random::fraction())).await;
 }
 
 /// Watches another host's heartbeat. Counts polls, so that an outage of the store or a pause of this host isn't silence.

@@ -154,7 +154,7 @@ impl Cutter {
         while self.waits_for(earlier) && !stop.is_cancelled() && !self.batches.is_closed() {
             s3mq_clock::sleep_until_ns(s3mq_clock::monotonic_ns() + RETRY_NS);
         }
-        let _ = self.batches.blocking_send(batch);
+        let _ = s3mq_seam::block_on(self.batches.send(batch));
     }
 
     /// Closes the batch and sends it to the queue, waiting for room.
@@ -164,7 +164,7 @@ impl Cutter {
         }
         let batch = self.take();
         let waits_from_ns = s3mq_clock::monotonic_ns();
-        let sent = self.batches.blocking_send(batch).map_err(|_| QueueClosed);
+        let sent = s3mq_seam::block_on(self.batches.send(batch)).map_err(|_| QueueClosed);
         self.held_up_ns += s3mq_clock::monotonic_ns() - waits_from_ns;
         sent
     }

@@ -12,8 +12,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use s3mq_seam::{random, spawn_blocking};
 use tokio::sync::mpsc::{self, UnboundedSender};
-use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::exit::{Exit, Failure};
@@ -115,7 +116,7 @@ impl Settings {
                     self.message_size,
                     self.padding,
                     self.compression_ratio,
-                    rand::random(),
+                    random::number(),
                 )),
             },
             keys: self.keys,

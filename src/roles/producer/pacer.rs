@@ -274,12 +274,16 @@ mod tests {
         (pacer, stop)
     }
 
-    #[test]
-    fn exactly_the_messages_of_the_schedule_are_handed_over() {
+    fn start(pacer: Pacer) -> tokio::task::JoinHandle<Paced> {
+        s3mq_seam::spawn_blocking(move || pacer.run())
+    }
+
+    #[s3mq_testkit::test]
+    async fn exactly_the_messages_of_the_schedule_are_handed_over() {
         let (sender, mut batches) = mpsc::channel(1000);
         let schedule = paced("5000".parse().unwrap(), 321);
         let (pacer, _stop) = pacer(schedule, 10, sender);
-        let paced = pacer.run();
+        let paced = start(pacer).await.unwrap();
         let mut count = 0;
         while let Ok(batch) = batches.try_recv() {
             count += batch.len();
@@ -288,31 +292,31 @@ mod tests {
         assert_eq!(paced.send_delays.count(), 321);
     }
 
-    #[test]
-    fn a_part_of_a_schedule_begins_when_the_schedule_does() {
+    #[s3mq_testkit::test]
+    async fn a_part_of_a_schedule_begins_when_the_schedule_does() {
         let (sender, _batches) = mpsc::channel(1000);
         let (rate, arrival, share) = ("1000".parse().unwrap(), Arrival::Uniform, "2/3".parse().unwrap());
         let schedule = Schedule::Paced { rate, messages: 10, arrival, seed: 0, share };
         let (mut pacer, _stop) = pacer(schedule, 1, sender);
         pacer.start_ns += 30_000_000;
         let last_due_ns = pacer.start_ns + 7_000_000;
-        assert_eq!(pacer.run().handed_over, 3);
+        assert_eq!(start(pacer).await.unwrap().handed_over, 3);
         assert!(s3mq_clock::monotonic_ns() >= last_due_ns);
     }
 
-    #[test]
-    fn the_last_batch_of_a_second_producer_waits_for_its_turn() {
+    #[s3mq_testkit::test]
+    async fn the_last_batch_of_a_second_producer_waits_for_its_turn() {
         let (sender, _batches) = mpsc::channel(1000);
         let (rate, arrival, share) = ("1000".parse().unwrap(), Arrival::Uniform, "2/2".parse().unwrap());
         let (pacer, _stop) =
             pacer(Schedule::Paced { rate, messages: 1_200, arrival, seed: 0, share }, 1_000, sender);
         let turn_ns = pacer.start_ns + 1_500_000_000;
-        assert_eq!(pacer.run().handed_over, 600);
+        assert_eq!(start(pacer).await.unwrap().handed_over, 600);
         assert!(s3mq_clock::monotonic_ns() >= turn_ns);
     }
 
-    #[test]
-    fn a_lost_race_moves_only_intervals_without_a_chosen_offset() {
+    #[s3mq_testkit::test]
+    async fn a_lost_race_moves_only_intervals_without_a_chosen_offset() {
         for (arrival, share, moves) in [
             (Arrival::Uniform, "1/1", true),
             (Arrival::Uniform, "1/2", false),
@@ -323,7 +327,7 @@ mod tests {
             let (pacer, _stop) =
                 pacer(Schedule::Paced { rate, messages: 1, arrival, seed: 0, share }, 10, sender);
             let has_collided = Arc::new(AtomicBool::new(true));
-            Pacer { has_collided: has_collided.clone(), ..pacer }.run();
+            start(Pacer { has_collided: has_collided.clone(), ..pacer }).await.unwrap();
             // The batcher clears the flag when it moves the intervals.
             assert_eq!(
                 has_collided.load(std::sync::atomic::Ordering::Relaxed),
@@ -333,37 +337,37 @@ mod tests {
         }
     }
 
-    #[test]
-    fn one_message_in_a_long_interval_is_handed_over_at_once() {
+    #[s3mq_testkit::test]
+    async fn one_message_in_a_long_interval_is_handed_over_at_once() {
         let (sender, mut batches) = mpsc::channel(1);
         let schedule = paced("0.001".parse().unwrap(), 1);
         let (pacer, _stop) = pacer(schedule, 3_600_000, sender);
-        assert_eq!(pacer.run().handed_over, 1);
+        assert_eq!(start(pacer).await.unwrap().handed_over, 1);
         assert_eq!(batches.try_recv().unwrap().len(), 1);
     }
 
-    #[test]
-    fn a_slow_store_makes_batches_larger_and_loses_nothing() {
+    #[s3mq_testkit::test]
+    async fn a_slow_store_makes_batches_larger_and_loses_nothing() {
         let (sender, mut batches) = mpsc::channel(1);
         let schedule = paced("100000".parse().unwrap(), 20_000);
         let (mut pacer, _stop) = pacer(schedule, 5, sender);
         let (committing, received) = watch::channel(0);
         pacer.committing = received;
-        let pacer = std::thread::spawn(move || pacer.run());
+        let pacer = start(pacer);
         let mut sizes = Vec::new();
-        while let Some(batch) = batches.blocking_recv() {
+        while let Some(batch) = batches.recv().await {
             sizes.push(batch.len());
-            std::thread::sleep(std::time::Duration::from_millis(50));
+            tokio::time::sleep(std::time::Duration::from_millis(50)).await;
             committing.send_modify(|batches| *batches += 1);
         }
-        assert_eq!(pacer.join().unwrap().handed_over, 20_000);
+        assert_eq!(pacer.await.unwrap().handed_over, 20_000);
         assert_eq!(sizes.iter().sum::<usize>(), 20_000);
         // 200 ms of messages in batches of 5 ms would have been 40.
         assert!(sizes.len() < 20, "{sizes:?}");
     }
 
-    #[test]
-    fn a_schedule_that_can_not_be_kept_ends_after_its_grace() {
+    #[s3mq_testkit::test]
+    async fn a_schedule_that_can_not_be_kept_ends_after_its_grace() {
         let (sender, mut batches) = mpsc::channel(1);
         let schedule = paced("1000".parse().unwrap(), 1_000);
         let (mut pacer, _stop) = pacer(schedule, 5, sender);
@@ -372,23 +376,23 @@ mod tests {
         pacer.grace_ns = 50_000_000;
         let (committing, received) = watch::channel(0);
         pacer.committing = received;
-        let pacer = std::thread::spawn(move || pacer.run());
+        let pacer = start(pacer);
         let mut count = 0;
-        while let Some(batch) = batches.blocking_recv() {
+        while let Some(batch) = batches.recv().await {
             count += batch.len() as u64;
-            std::thread::sleep(std::time::Duration::from_millis(300));
+            tokio::time::sleep(std::time::Duration::from_millis(300)).await;
             committing.send_modify(|batches| *batches += 1);
         }
-        let paced = pacer.join().unwrap();
+        let paced = pacer.await.unwrap();
         assert!(paced.handed_over < 1_000 && paced.held_up_ns > 0, "{}", paced.handed_over);
         assert_eq!(count, paced.handed_over);
     }
 
-    #[test]
-    fn a_flood_has_no_schedule_and_ends_at_its_count() {
+    #[s3mq_testkit::test]
+    async fn a_flood_has_no_schedule_and_ends_at_its_count() {
         let (sender, mut batches) = mpsc::channel(1000);
         let (pacer, _stop) = pacer(Schedule::Flood { messages: 12_345 }, 1, sender);
-        let paced = pacer.run();
+        let paced = start(pacer).await.unwrap();
         let mut count = 0;
         while let Ok(batch) = batches.try_recv() {
             count += batch.len();
@@ -397,25 +401,25 @@ mod tests {
         assert_eq!(paced.send_delays.count(), 0);
     }
 
-    #[test]
-    fn a_flood_is_cut_where_a_batch_is_full() {
+    #[s3mq_testkit::test]
+    async fn a_flood_is_cut_where_a_batch_is_full() {
         let (sender, mut batches) = mpsc::channel(1000);
         let (mut pacer, _stop) = pacer(Schedule::Flood { messages: 2_500 }, 3_600_000, sender);
         pacer.max_batch_bytes = 1_000 * STAMP_BYTES;
-        pacer.run();
+        start(pacer).await.unwrap();
         let sizes: Vec<_> = std::iter::from_fn(|| batches.try_recv().ok()).map(|batch| batch.len()).collect();
         assert_eq!(sizes, [1_000, 1_000, 500]);
     }
 
-    #[test]
-    fn cancelling_flushes_the_due_messages() {
+    #[s3mq_testkit::test]
+    async fn cancelling_flushes_the_due_messages() {
         let (sender, mut batches) = mpsc::channel(1000);
         let schedule = paced("1000".parse().unwrap(), 1_000_000);
         let (pacer, stop) = pacer(schedule, 10, sender);
-        let pacer = std::thread::spawn(move || pacer.run());
-        std::thread::sleep(std::time::Duration::from_millis(100));
+        let pacer = start(pacer);
+        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
         stop.cancel();
-        let handed_over = pacer.join().unwrap().handed_over;
+        let handed_over = pacer.await.unwrap().handed_over;
         let mut count = 0;
         while let Ok(batch) = batches.try_recv() {
             count += batch.len() as u64;

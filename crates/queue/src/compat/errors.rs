@@ -421,7 +421,7 @@ mod tests {
     /// The texts are written twice, and an `Error` must read like its source.
     #[test]
     fn released_errors_read_like_the_private_ones() {
-        for error in crate::command::sample_errors(&"billing".parse().unwrap()) {
+        for error in crate::fixtures::sample_errors(&"billing".parse().unwrap()) {
             let error = CoreError::clone(&error.1.core.unwrap());
             let released = SubscriptionError::from(error.clone());
             assert_eq!(released.to_string(), error.to_string());

@@ -20,13 +20,13 @@ use futures::future::BoxFuture;
 use object_store::path::Path;
 use object_store::{Error, ObjectStoreExt, PutMode, PutOptions, PutPayload, UpdateVersion};
 use s3mq_clock::boottime_ns;
+use s3mq_seam::random;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 use uuid::Uuid;
 
 use crate::error::CoreError;
-use crate::random;
 use crate::storage::{Hedge, Store, StoreError};
 
 pub(super) use cancelled::ReleaseGuard;

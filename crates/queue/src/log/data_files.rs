@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use s3mq_seam::random;
 use uuid::Uuid;
 
 use super::MIN_DELETED_FILE_RETENTION;
@@ -9,7 +10,6 @@ use super::entry::{ProducerEpoch, StoredFile};
 use super::lake::Lake;
 use crate::data::parquet_file::statistics_in;
 use crate::error::CoreError;
-use crate::random;
 use s3mq_clock::boottime_ns;
 
 /// How much of a file's end is read for its statistics. This is enough for the footer of some hundreds of columns.

@@ -40,7 +40,7 @@ impl TaskExecutor for OnThisThread {
         T: Future + Send + 'static,
         T::Output: Send + 'static,
     {
-        self.0.block_on(task)
+        s3mq_seam::block_on(task)
     }
 
     fn spawn<F>(&self, task: F)
@@ -55,7 +55,7 @@ impl TaskExecutor for OnThisThread {
         T: FnOnce() -> R + Send + 'static,
         R: Send + 'static,
     {
-        self.0.spawn_blocking(task).map_err(Error::join_failure).boxed()
+        s3mq_seam::spawn_blocking(task).map_err(Error::join_failure).boxed()
     }
 
     fn enter(&self) -> EnterGuard<'_> {

@@ -7,10 +7,10 @@
 use std::time::Duration;
 
 use s3mq_clock::Anchor;
+use s3mq_seam::random;
 use tokio::sync::watch;
 
 use super::producer::Producer;
-use crate::random;
 
 /// Limits of the retry interval while earlier batches wait for their commit. It is a tenth of the commit interval.
 const MIN_RETRY_NS: u64 = 100_000;

@@ -7,6 +7,7 @@
 
 use bytes::Bytes;
 use s3mq_clock::Anchor;
+use s3mq_seam::random;
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -14,7 +15,6 @@ use super::producer::{Progress, Tip};
 use crate::error::CoreError;
 use crate::log::entry::{EndOfStream, Entry, ProducerEpoch, commit_of_end};
 use crate::log::lake::Lake;
-use crate::random;
 use crate::table::access::Access;
 use crate::table::commit::{Committer, Proposal};
 

@@ -7,6 +7,7 @@ use std::num::NonZeroU16;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
+use s3mq_seam::random;
 use tokio::task::JoinHandle;
 
 use super::upload::{Naming, store_batch};
@@ -17,7 +18,6 @@ use crate::error::CoreError;
 use crate::log::announcement::After;
 use crate::log::entry::{ProducerEpoch, commit_of_files};
 use crate::log::lake::Lake;
-use crate::random;
 use crate::table::checkpoint::{CheckpointAnswer, CheckpointOptions, make_checkpoint, next_due};
 use crate::table::commit::Committer;
 use crate::table::open::open_for_writing;

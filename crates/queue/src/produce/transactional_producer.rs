@@ -5,6 +5,7 @@ use std::collections::HashMap;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use s3mq_seam::random;
 
 use super::checkpointer::Checkpointer;
 use super::producer::{ProducerOptions, check_batch};
@@ -13,7 +14,6 @@ use crate::data::batch::Batch;
 use crate::error::CoreError;
 use crate::log::entry::{EndOfStream, Entry, ProducerEpoch, Txn, commit_of_end};
 use crate::log::lake::Lake;
-use crate::random;
 use crate::table::access::Access;
 use crate::table::checkpoint::RecentEntries;
 use crate::table::commit::Committer;

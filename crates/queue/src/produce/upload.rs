@@ -4,6 +4,7 @@
 //! after it was deleted. It leaves a file that no commit adds, like those of a killed producer.
 
 use bytes::Bytes;
+use s3mq_seam::random;
 use uuid::Uuid;
 
 use crate::blocking::offload;
@@ -15,7 +16,6 @@ use crate::log::announcement::{After, Announcement};
 use crate::log::data_files::{name, predictable_name};
 use crate::log::entry::{Origin, ProducerEpoch, StoredFile, commit_of_files};
 use crate::log::lake::Lake;
-use crate::random;
 use crate::storage::Hedge;
 use crate::table::commit::Proposal;
 use s3mq_clock::{Anchor, boottime_ns, thread_cpu_us};

@@ -1,13 +1,13 @@
 //! Append-only tables, which older builds created: no rows may be removed from them (Delta protocol, "Append-only Tables").
 
 use bytes::Bytes;
+use s3mq_seam::random;
 use serde_json::json;
 
 use super::change::Change;
 use crate::error::{CoreError, Obstacle};
 use crate::log::entry::{ENGINE_INFO, commit_of_metadata};
 use crate::log::lake::Lake;
-use crate::random;
 use crate::table::access::{APPEND_ONLY, Access, CREATED_BY, is_append_only};
 use crate::table::commit::Committer;
 use crate::table::open::{Opened, open};

@@ -2,12 +2,12 @@
 //! since the table was read.
 
 use bytes::Bytes;
+use s3mq_seam::random;
 use uuid::Uuid;
 
 use crate::error::CoreError;
 use crate::log::entry::{Entry, LiveFile, commit_of_expired};
 use crate::log::lake::Lake;
-use crate::random;
 use crate::table::commit::{Committer, Proposal};
 
 /// An entry to commit, unless another writer removes files from the table or changes its `metaData` first.

@@ -11,6 +11,7 @@
 
 use bytes::Bytes;
 use futures::{StreamExt, stream};
+use s3mq_seam::random;
 
 use super::age::youngest_ms;
 use super::change::Change;
@@ -22,7 +23,6 @@ use crate::error::CoreError;
 use crate::log::data_files::{name, read_stats};
 use crate::log::entry::{CompactedFile, LiveFile, commit_of_compaction};
 use crate::log::lake::Lake;
-use crate::random;
 use crate::storage::MAX_SKEW_MS;
 use crate::table::access::Access;
 use crate::table::commit::Committer;

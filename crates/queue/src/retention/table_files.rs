@@ -8,8 +8,8 @@ use arrow_array::{Array, MapArray, RecordBatch};
 use bytes::Bytes;
 use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::{ArrowReaderOptions, ParquetRecordBatchReaderBuilder};
+use s3mq_seam::spawn_blocking;
 
-use crate::blocking::spawn_blocking;
 use crate::error::CoreError;
 use crate::log::entry::{LiveFile, origin_of_tags};
 use crate::log::file_names::checkpoint_name;

@@ -57,7 +57,7 @@ impl World {
     }
 
     /// Ends the consumers, and returns their objects in format 1 of the subscription state.
-    fn state_without_its_table(&mut self) -> store::Objects {
+    fn state_without_its_table(&mut self) -> Objects {
         self.kill(Role::Consumer, usize::MAX);
         let mut objects = self.bucket.lock().objects.clone();
         objects.retain(|key, _| key.starts_with("t/_s3mq/subscriptions/") && !key.contains(REGISTRATION));
@@ -314,7 +314,7 @@ fn a_member_adds_no_dead_letter_that_an_earlier_owner_of_the_slot_has_added() {
         sleep(8 * SECOND).await;
         // Message 12 will be the first of version 6. The consumer passes this commit when it adds message 6.
         let table = world.bucket.lock().ledger.table.clone().unwrap();
-        let (id, app_id) = (crate::random::id(), format!("s/{table}/6.0.0"));
+        let (id, app_id) = (random::id(), format!("s/{table}/6.0.0"));
         let mut entry = commit_of_nothing(id, 0);
         push_transactions(&mut entry, &[Txn { app_id, version: 1 }]);
         let dead_letters = Lake::new(world.lake.store(), "t-dead-letter".parse().unwrap()).unwrap();

@@ -15,7 +15,7 @@ pub(super) async fn queue(bucket: &Arc<Mutex<Bucket>>) -> Queue {
 }
 
 pub(super) fn with_queue(seed: u64, test: impl AsyncFnOnce(Queue, Arc<Mutex<Bucket>>)) {
-    determinism::run(seed, async {
+    run_seeded(seed, async {
         let bucket = Arc::default();
         test(queue(&bucket).await, bucket).await;
     });

@@ -5,10 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
+use http::Method;
+use http::request::Parts;
+use s3mq_testkit::bucket::{self, Objects};
 use serde_json::Value;
 
 use super::RETENTION;
-use super::store::Objects;
 use crate::LostFile;
 
 #[derive(Debug, Default)]
@@ -79,7 +81,86 @@ impl Ledger {
         (self.strays, self.has_strayed) = Default::default();
     }
 
-    pub(super) fn written(&mut self, objects: &Objects, key: &str, body: &[u8], now_ms: i64) {
+    fn require_old(&mut self, key: &str, age_ms: i64) {
+        // The store tells its own time and that of an object in whole seconds.
+        self.require(age_ms + 2_000 >= RETENTION.as_millis() as i64, || {
+            format!("{key} expires after {age_ms} ms")
+        });
+    }
+
+    /// A new subscription has begun with a snapshot, since the table has rows that are older than its log.
+    pub(super) fn began_with_a_snapshot(&mut self) {
+        self.expired.extend(&self.removed);
+    }
+
+    /// Damages one of the table's data files. `choose` gets their number, and returns an index.
+    pub(super) fn damage(&mut self, objects: &Objects, choose: impl FnOnce(usize) -> usize) {
+        let key = (!self.live.is_empty()).then(|| self.live.keys().nth(choose(self.live.len()))).flatten();
+        if let Some((key, file)) = key.and_then(|key| objects.get_key_value(key)) {
+            self.damaged.insert(key.clone(), messages_in(&file.body));
+        }
+    }
+
+    pub(super) fn has_damage(&self) -> bool {
+        !self.damaged.is_empty()
+    }
+
+    /// The number of a message that a consumer got. Some histories also send messages without one.
+    pub(super) fn delivered(&mut self, bytes: &[u8]) -> Option<u64> {
+        let number = messages_in(bytes).pop_first().filter(|number| message(*number).as_bytes() == bytes);
+        self.require(number.is_some() || !bytes.starts_with(b"<<<"), || {
+            format!("a message arrives as {}", String::from_utf8_lossy(bytes))
+        });
+        number
+    }
+
+    /// Checks a report of a lost data file, made by a consumer of the table with this id.
+    pub(super) fn called_file_lost(&mut self, objects: &Objects, table: Option<&str>, file: &LostFile) {
+        let key = format!("t/{}", file.path);
+        let is_true =
+            !file.path.is_empty() && (self.damaged.contains_key(&key) || !objects.contains_key(&key));
+        let is_excused = table != self.table.as_deref() || self.has_strayed;
+        self.require(is_true || is_excused, || format!("a false alarm: {file:?}"));
+        self.lost_files.insert(file.path.clone());
+    }
+
+    pub(super) fn acknowledge(&mut self, number: u64) {
+        let is_new = self.acknowledged.insert(number);
+        self.require(is_new || self.may_redeliver, || {
+            format!("message {number} comes twice, and nobody has failed")
+        });
+    }
+
+    /// Checks a report of lost versions, made by a consumer of the table with this id.
+    pub(super) fn called_lost(&mut self, table: Option<&str>, versions: &RangeInclusive<u64>) {
+        let is_true = self.committed.values().any(|version| versions.contains(version));
+        let is_excused = table != self.table.as_deref() || self.has_strayed;
+        self.require(is_true || is_excused, || {
+            format!("versions {versions:?} are called lost, and had no message")
+        });
+    }
+
+    /// Whether a stray entry is beyond the end of the log, because its writer was killed.
+    pub(super) fn has_gap(&self, objects: &Objects) -> bool {
+        let follows =
+            |(_, version): (_, u64)| objects.contains_key(&format!("t/_delta_log/{:020}.json", version - 1));
+        !self.strays.iter().filter_map(|key| entry(key)).all(follows)
+    }
+
+    /// Committed messages that aren't accounted for.
+    pub(super) fn missing(&self) -> Vec<u64> {
+        let mut places = vec![&self.acknowledged, &self.dead_letters, &self.expired, &self.refused];
+        places.extend(self.damaged.values());
+        self.committed
+            .keys()
+            .filter(|number| places.iter().all(|place| !place.contains(number)))
+            .copied()
+            .collect()
+    }
+}
+
+impl bucket::Ledger for Ledger {
+    fn written(&mut self, objects: &Objects, key: &str, body: &[u8], now_ms: i64) {
         let text = String::from_utf8_lossy(body);
         let is_changed = |rest: &str| rest.trim_start_matches(char::is_numeric).starts_with(DAMAGED_END);
         self.require(!text.split("<<<").skip(1).any(is_changed), || format!("{key} has a changed message"));
@@ -144,7 +225,7 @@ impl Ledger {
         }
     }
 
-    pub(super) fn deleted(&mut self, key: &str, age_ms: i64) {
+    fn deleted(&mut self, key: &str, age_ms: i64) {
         let is_needed = self.live.contains_key(key) || self.added.contains_key(key);
         self.require(!is_needed, || format!("{key} is deleted while the table or its log has it"));
         let is_of_the_table = self.table.is_some() && !self.late.remove(key) && !self.strays.remove(key);
@@ -156,87 +237,23 @@ impl Ledger {
         }
     }
 
-    fn require_old(&mut self, key: &str, age_ms: i64) {
-        // The store tells its own time and that of an object in whole seconds.
-        self.require(age_ms + 2_000 >= RETENTION.as_millis() as i64, || {
-            format!("{key} expires after {age_ms} ms")
-        });
-    }
-
-    /// A new subscription has begun with a snapshot, since the table has rows that are older than its log.
-    pub(super) fn began_with_a_snapshot(&mut self) {
-        self.expired.extend(&self.removed);
-    }
-
-    /// Damages one of the table's data files. `choose` gets their number, and returns an index.
-    pub(super) fn damage(&mut self, objects: &Objects, choose: impl FnOnce(usize) -> usize) {
-        let key = (!self.live.is_empty()).then(|| self.live.keys().nth(choose(self.live.len()))).flatten();
-        if let Some((key, file)) = key.and_then(|key| objects.get_key_value(key)) {
-            self.damaged.insert(key.clone(), messages_in(&file.body));
-        }
-    }
-
-    pub(super) fn has_damage(&self) -> bool {
-        !self.damaged.is_empty()
-    }
-
     /// An object as the store returns it. The ledger itself reads what was written.
-    pub(super) fn as_read(&self, key: &str, body: &Bytes) -> Bytes {
+    fn as_read(&self, key: &str, body: &Bytes) -> Bytes {
         let end = self.damaged.contains_key(key).then(|| body.windows(3).position(|bytes| bytes == b">>>"));
         let Some(end) = end.flatten() else { return body.clone() };
         [&body[..end], DAMAGED_END.as_bytes(), &body[end + 3..]].concat().into()
     }
 
-    /// The number of a message that a consumer got. Some histories also send messages without one.
-    pub(super) fn delivered(&mut self, bytes: &[u8]) -> Option<u64> {
-        let number = messages_in(bytes).pop_first().filter(|number| message(*number).as_bytes() == bytes);
-        self.require(number.is_some() || !bytes.starts_with(b"<<<"), || {
-            format!("a message arrives as {}", String::from_utf8_lossy(bytes))
-        });
-        number
+    fn table(&self) -> Option<String> {
+        self.table.clone()
     }
 
-    /// Checks a report of a lost data file, made by a consumer of the table with this id.
-    pub(super) fn called_file_lost(&mut self, objects: &Objects, table: Option<&str>, file: &LostFile) {
-        let key = format!("t/{}", file.path);
-        let is_true =
-            !file.path.is_empty() && (self.damaged.contains_key(&key) || !objects.contains_key(&key));
-        let is_excused = table != self.table.as_deref() || self.has_strayed;
-        self.require(is_true || is_excused, || format!("a false alarm: {file:?}"));
-        self.lost_files.insert(file.path.clone());
-    }
-
-    pub(super) fn acknowledge(&mut self, number: u64) {
-        let is_new = self.acknowledged.insert(number);
-        self.require(is_new || self.may_redeliver, || {
-            format!("message {number} comes twice, and nobody has failed")
-        });
-    }
-
-    /// Checks a report of lost versions, made by a consumer of the table with this id.
-    pub(super) fn called_lost(&mut self, table: Option<&str>, versions: &RangeInclusive<u64>) {
-        let is_true = self.committed.values().any(|version| versions.contains(version));
-        let is_excused = table != self.table.as_deref() || self.has_strayed;
-        self.require(is_true || is_excused, || {
-            format!("versions {versions:?} are called lost, and had no message")
-        });
-    }
-
-    /// Whether a stray entry is beyond the end of the log, because its writer was killed.
-    pub(super) fn has_gap(&self, objects: &Objects) -> bool {
-        let follows =
-            |(_, version): (_, u64)| objects.contains_key(&format!("t/_delta_log/{:020}.json", version - 1));
-        !self.strays.iter().filter_map(|key| entry(key)).all(follows)
-    }
-
-    /// Committed messages that aren't accounted for.
-    pub(super) fn missing(&self) -> Vec<u64> {
-        let mut places = vec![&self.acknowledged, &self.dead_letters, &self.expired, &self.refused];
-        places.extend(self.damaged.values());
-        self.committed
-            .keys()
-            .filter(|number| places.iter().all(|place| !place.contains(number)))
-            .copied()
-            .collect()
+    /// No condition can keep a late deletion from reaching the next table, nor a first entry from landing among the
+    /// remains of the previous table (docs/operating.md).
+    fn is_too_late(&self, objects: &Objects, request: &Parts, table: Option<String>) -> bool {
+        match request.method == Method::PUT && entry(request.uri.path()) == Some(("/s3mq/t", 0)) {
+            true => self.table.is_none() && objects.keys().any(|key| key.starts_with("t/_delta_log/")),
+            false => request.method == Method::POST && self.table.is_some() && table != self.table,
+        }
     }
 }

@@ -8,14 +8,11 @@
 mod cases;
 mod columns;
 mod consumers;
-mod determinism;
 mod handlers;
 mod ledger;
 mod metrics;
 mod notifications;
-mod store;
 
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,11 +21,12 @@ use parking_lot::Mutex;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
+use s3mq_seam::random;
+use s3mq_testkit::bucket::{Counts, Frozen, Objects, Of};
+use s3mq_testkit::{run_seeded, seeds};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, advance, sleep, timeout};
 
-pub(crate) use self::determinism::{block, draw, is_running};
-use self::store::{Bucket, Connection, Counts, Frozen, Of, connect};
 use crate::SubscriptionType::{Exclusive, Failover, KeyShared, Shared};
 use crate::consume::consumer::{Consumer, ConsumerOptions};
 use crate::error::CoreError;
@@ -36,6 +34,7 @@ use crate::log::lake::Lake;
 use crate::produce::producer::{Producer, ProducerOptions};
 use crate::produce::transactional_producer::TransactionalProducer;
 use crate::retention::maintain;
+use crate::storage::{Config, Store};
 use crate::subscription::{
     Subscription, SubscriptionOptions, delete_subscription, list_subscriptions, seek_subscription,
     subscription_stats,
@@ -46,6 +45,9 @@ use crate::table::clean::delete_tables;
 use crate::table::ownership::mark_directory;
 // The types that the low level shares with the core.
 use crate::*;
+
+type Bucket = s3mq_testkit::bucket::Bucket<ledger::Ledger>;
+type Connection = s3mq_testkit::bucket::Connection<ledger::Ledger>;
 
 const SECOND: Duration = Duration::from_secs(1);
 const RETENTION: Duration = Duration::from_secs(60);
@@ -87,6 +89,12 @@ struct World {
 
 fn name() -> SubscriptionName {
     "s".parse().unwrap()
+}
+
+async fn connect(bucket: &Arc<Mutex<Bucket>>, timeout: Duration) -> (Arc<Connection>, Store) {
+    let connection = Connection::open(bucket);
+    let config = Config::of_server(&connection.serve(), "s3mq", "key", "secret").unwrap();
+    (connection, Store::connect(config.with_timeouts(timeout, timeout, timeout)).await.unwrap())
 }
 
 async fn table(bucket: &Arc<Mutex<Bucket>>) -> (Arc<Connection>, Lake) {
@@ -382,7 +390,7 @@ impl World {
 
 /// Runs a history. Returns the store as it is in the end, or what went wrong.
 fn simulate(seed: u64, history: impl AsyncFn(&mut World)) -> Result<Bucket, String> {
-    determinism::run(seed, in_a_new_world(seed, history))
+    run_seeded(seed, in_a_new_world(seed, history))
 }
 
 async fn in_a_new_world(seed: u64, history: impl AsyncFn(&mut World)) -> Result<Bucket, String> {
@@ -438,14 +446,8 @@ async fn at_random(world: &mut World) {
     }
 }
 
-fn seeds(default: Range<u64>) -> Range<u64> {
-    let Ok(seeds) = std::env::var("S3MQ_SIMULATION_SEEDS") else { return default };
-    let (first, end) = seeds.split_once("..").expect("S3MQ_SIMULATION_SEEDS is FIRST..END");
-    first.parse().unwrap()..end.parse().unwrap()
-}
-
 #[test]
-fn nothing_is_lost_while_tables_stores_and_processes_come_and_go() {
+fn seeds_nothing_is_lost_while_tables_stores_and_processes_come_and_go() {
     let (seeds, mut messages, mut failures) = (seeds(0..20), 0, Vec::new());
     let mut sent = Counts::default();
     for seed in seeds.clone() {

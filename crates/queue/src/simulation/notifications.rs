@@ -1,57 +1,9 @@
-//! MinIO's stream of notifications for the simulated store, and the requests that notifications and prefetches save.
+//! The requests that notifications and prefetches save.
 
-use bytes::Bytes;
-use futures::StreamExt;
-use futures::channel::mpsc::{UnboundedSender, unbounded};
 use futures::future::join_all;
-use http::Response;
-use http_body_util::StreamBody;
-use hyper::body::Frame;
-use object_store::client::{HttpResponse, HttpResponseBody};
-use serde_json::json;
+use s3mq_testkit::bucket::Stream;
 
 use super::*;
-
-/// What the store does with a request for notifications.
-#[derive(Clone, Copy, Debug, Default)]
-enum Stream {
-    #[default]
-    EndsAtOnce,
-    NotOffered,
-    Silent,
-    Works,
-}
-
-#[derive(Debug, Default)]
-pub(super) struct Notifications {
-    stream: Stream,
-    /// The listeners, each with the prefix that it listens for.
-    listeners: Vec<(String, UnboundedSender<Bytes>)>,
-}
-
-impl Notifications {
-    pub(super) fn listen(&mut self, query: &str) -> http::Result<HttpResponse> {
-        let (_, prefix) =
-            url::form_urlencoded::parse(query.as_bytes()).find(|(name, _)| name == "prefix").unwrap();
-        let (listener, lines) = unbounded();
-        match self.stream {
-            Stream::EndsAtOnce => {}
-            Stream::NotOffered => return Response::builder().status(501).body(String::new().into()),
-            Stream::Silent | Stream::Works => self.listeners.push((prefix.into(), listener)),
-        }
-        let body = StreamBody::new(lines.map(|line| Ok(Frame::data(line))));
-        Response::builder().header("content-type", "text/event-stream").body(HttpResponseBody::new(body))
-    }
-
-    pub(super) fn written(&self, key: &str, size: usize) {
-        for (prefix, listener) in &self.listeners {
-            if matches!(self.stream, Stream::Works) && key.starts_with(prefix) {
-                let event = json!({ "Records": [{ "s3": { "object": { "key": key, "size": size } } }] });
-                let _ = listener.unbounded_send(format!("{event}\n").into());
-            }
-        }
-    }
-}
 
 const INTERVAL: Duration = Duration::from_millis(100);
 
@@ -69,7 +21,7 @@ async fn listening(bucket: &Arc<Mutex<Bucket>>) -> Lake {
 #[test]
 fn a_file_is_fetched_before_its_commit_and_not_delivered_without_it() {
     for stream in [Stream::Works, Stream::NotOffered] {
-        determinism::run(0, async {
+        run_seeded(0, async {
             // Commits take long, so that a consumer has the time to fetch each file before its commit.
             let bucket = bucket(stream, 30);
             // A consumer guesses names only where GETs are slow.
@@ -104,7 +56,7 @@ fn a_file_is_fetched_before_its_commit_and_not_delivered_without_it() {
 #[test]
 fn a_leader_lists_only_if_notifications_fail() {
     let [notified, unnotified] =
-        [Stream::Works, Stream::Silent].map(|stream| determinism::run(0, commits_and_lists(stream)));
+        [Stream::Works, Stream::Silent].map(|stream| run_seeded(0, commits_and_lists(stream)));
     assert!(
         notified.0.max(unnotified.0) < 50 && notified.1 + 30 < unnotified.1,
         "{notified:?} {unnotified:?}"

@@ -192,7 +192,7 @@ impl Keys {
             Credentials::Static { .. } => None,
         };
         let provider = provider(config, &variables, login.as_ref()).await;
-        let jitter = MAX_JITTER.mul_f64(rand::random());
+        let jitter = MAX_JITTER.mul_f64(s3mq_seam::random::fraction());
         Self::new(Source {
             provider,
             variables,

@@ -21,27 +21,22 @@ use aws_smithy_runtime_api::client::runtime_components::RuntimeComponents;
 use aws_smithy_runtime_api::shared::IntoShared;
 use bytes::Bytes;
 use object_store::client::{HttpClient, HttpErrorKind};
+use s3mq_seam::Timeout;
 
 use super::config::{Config, Settings, Trust};
 use super::error::StoreError;
 use super::http_settings::build;
 use super::pool::Pool;
 
-/// Returns the client of a simulated store.
-#[cfg(test)]
-pub(crate) static SIMULATED: std::sync::OnceLock<fn(&Config) -> Option<HttpClient>> =
-    std::sync::OnceLock::new();
-
-#[cfg(test)]
-fn simulated(config: &Config) -> Option<HttpClient> {
-    SIMULATED.get().and_then(|client| client(config))
+/// The client of the simulated world; `None` in the real one.
+fn simulated(timeout: Timeout) -> Option<HttpClient> {
+    Some(*s3mq_seam::world()?.http_client(timeout).downcast().ok()?)
 }
 
 /// The HTTP clients for the queue's requests and for the SDK's.
 pub(super) fn clients(config: &Config) -> Result<(HttpClient, SharedHttpClient), StoreError> {
-    #[cfg(test)]
-    if let Some(simulated) = simulated(config) {
-        return Ok((simulated, direct()));
+    if let Some(simulated) = simulated(Timeout::Total(config.request_timeout)) {
+        return Ok((simulated.clone(), SdkAdapter(simulated).into_shared()));
     }
     let pool = Pool::shared(config)?;
     let of_sdk = match config.trust {
@@ -56,8 +51,7 @@ pub(super) async fn stream_client(
     config: Arc<Settings>,
     read_timeout: Duration,
 ) -> Result<HttpClient, StoreError> {
-    #[cfg(test)]
-    if let Some(simulated) = simulated(&config) {
+    if let Some(simulated) = simulated(Timeout::Read(read_timeout)) {
         return Ok(simulated);
     }
     let builder = reqwest::Client::builder().read_timeout(read_timeout);

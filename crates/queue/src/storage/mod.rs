@@ -57,8 +57,6 @@ pub use config::{Addressing, Backend, Config, ConfigError, Credentials, Override
 pub(crate) use error::{CHECK, Cause, StoreError};
 pub(crate) use freezes::{Freezes, LOOK_INTERVAL};
 pub(crate) use hedge::Hedge;
-#[cfg(test)]
-pub(crate) use http::SIMULATED;
 pub use lake_path::{LakePath, Prefix};
 pub(crate) use notifications::Created;
 pub(crate) use observed_reads::{ObservedReads, ReadObserver};

@@ -8,11 +8,11 @@ use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, future, stream};
 use object_store::path::Path;
 use object_store::{Error, ObjectStore, ObjectStoreExt, PutMode, PutOptions, PutPayload, UpdateVersion};
+use s3mq_seam::random;
 
 use super::error::{Cause, StoreError};
 use super::lake_path::Prefix;
 use super::{RequestFailed, Store};
-use crate::random;
 use s3mq_clock::monotonic_ns;
 
 /// The directory below a prefix for the objects of the checks. Each run of them uses a subdirectory with a UUID as its

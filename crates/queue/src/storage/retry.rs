@@ -26,6 +26,7 @@ use object_store::{
     ObjectStore, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result, UploadPart,
 };
 use s3mq_clock::monotonic_ns;
+use s3mq_seam::random;
 
 pub(crate) use self::absence::poll_options;
 use self::listing::listing;
@@ -36,7 +37,6 @@ use super::mismatch::Mismatch;
 use super::observed_reads::{CachedObject, ObservedReads};
 use super::outcome::{OUTCOME, Outcome, RequestFailed, is_transient, note, one_line, refusal, with_outcome};
 use super::remedy::Remedy;
-use crate::random;
 
 /// The longest pause before the first retry.
 const FIRST_BACKOFF: Duration = Duration::from_millis(10);

@@ -5,11 +5,11 @@ use std::time::Duration;
 use futures::{FutureExt, StreamExt, TryStreamExt, future};
 use object_store::path::Path;
 use object_store::{Error, ObjectStore, ObjectStoreExt, PutPayload};
+use s3mq_seam::random;
 use tokio::sync::mpsc;
 
 use super::preflight::{PREFLIGHT, STOP_GRACE, check_cleanup, create, left_below, refused};
 use super::{Created, Prefix, Store, StoreError};
-use crate::random;
 use s3mq_clock::{Timer, monotonic_ns};
 
 /// What can be measured.

@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use s3mq_rows::Schema;
+use s3mq_seam::random;
 use uuid::Uuid;
 
 use super::access::Access;
@@ -12,7 +13,6 @@ use super::schema::schema_string;
 use crate::error::CoreError;
 use crate::log::entry::{Entry, commit_of_metadata};
 use crate::log::lake::Lake;
-use crate::random;
 
 /// The table's `schemaString` with the columns of `given` that it lacks; `None` if it lacks none.
 pub(crate) fn with_columns(table: &Opened, given: &Schema) -> Result<Option<String>, String> {

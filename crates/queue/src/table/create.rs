@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use s3mq_rows::{Schema, SchemaError};
+use s3mq_seam::random;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
@@ -14,7 +15,6 @@ use crate::error::CoreError;
 use crate::log::entry::ENGINE_INFO;
 use crate::log::lake::Lake;
 use crate::log::requests::Written;
-use crate::random;
 use crate::storage::{Backoff, MAX_BACKOFF};
 use s3mq_clock::wall_us;
 

@@ -12,10 +12,10 @@ use delta_kernel::actions::deletion_vector::{DeletionVectorDescriptor, DeletionV
 use object_store::ObjectStoreExt;
 use object_store::memory::InMemory;
 use object_store::path::Path;
+use s3mq_seam::spawn_blocking;
 use url::Url;
 
 use super::access::Access;
-use crate::blocking::spawn_blocking;
 use crate::data::parquet_file::IsDeleted;
 use crate::error::{CoreError, shortened};
 use crate::log::entry::{Add, DeletionVector, decode_path};

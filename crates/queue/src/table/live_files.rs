@@ -12,12 +12,12 @@ use delta_kernel::Snapshot;
 use delta_kernel::arrow::json::LineDelimitedWriter;
 use delta_kernel::engine::arrow_data::EngineDataArrowExt;
 use delta_kernel::schema::{DataType, MapType, StructField, StructType};
+use s3mq_seam::spawn_blocking;
 use serde::Deserialize;
 use serde_json::{Deserializer, Value};
 
 use super::key_forms::is_data_file;
 use super::open::{Opened, snapshot};
-use crate::blocking::spawn_blocking;
 use crate::error::CoreError;
 use crate::log::entry::{Add, AddLine, decode_path};
 use crate::log::kernel::engine;

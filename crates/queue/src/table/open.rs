@@ -6,6 +6,7 @@ use std::time::Duration;
 use delta_kernel::{DeltaResult, Snapshot, SnapshotRef};
 use futures::future::BoxFuture;
 use s3mq_rows::Schema;
+use s3mq_seam::spawn_blocking;
 use tokio::time::Instant;
 
 use super::access::{Access, check_columns, is_created_by_s3mq};
@@ -14,7 +15,6 @@ use super::create::{NewTable, create_if_absent};
 use super::ownership::{check_writable, refuse_while_deleting};
 use super::reading::has_rows;
 use super::writing::check_key;
-use crate::blocking::spawn_blocking;
 use crate::data::columns::OptionalColumn;
 use crate::error::CoreError;
 use crate::log::entries::Entries;

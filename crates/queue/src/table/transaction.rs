@@ -10,16 +10,16 @@ use arrow_array::types::Int64Type;
 use bytes::Bytes;
 use delta_kernel::actions::LOG_TXN_SCHEMA;
 use delta_kernel::engine::arrow_data::EngineDataArrowExt;
+use s3mq_seam::random;
+use s3mq_seam::spawn_blocking;
 use uuid::Uuid;
 
 use super::commit::{Committer, Fixed, Proposal};
 use super::open::snapshot;
-use crate::blocking::spawn_blocking;
 use crate::error::CoreError;
 use crate::log::entry::{Entry, StoredFile, Txn, commit_of_file, push_transactions};
 use crate::log::kernel::engine;
 use crate::log::lake::Lake;
-use crate::random;
 use crate::storage::one_line;
 
 /// The versions that these applications have set, as of this version of the table. Reads the log once.

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 /// The crate's layers, from the bottom up.
 const LAYERS: &[&[&str]] = &[
-    &["random", "subscription_spec"],
+    &["subscription_spec"],
     &["storage", "data"],
     &["error"],
     &["lease", "log", "blocking"],
@@ -15,7 +15,7 @@ const LAYERS: &[&[&str]] = &[
     &["subscription"],
     &["retention"],
     &["queue"],
-    &["lib", "compat", "fuzz", "simulation"],
+    &["lib", "compat", "fixtures", "fuzz", "simulation"],
 ];
 
 /// The parts of `subscription`, from the bottom up.

@@ -164,6 +164,13 @@ impl Model {
         self.seed
     }
 
+    /// The same model with another seed, for the test kit.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_seed(self, seed: u64) -> Self {
+        Self { seed, ..self }
+    }
+
     /// The longest sleep of a request that finds its key locked, in milliseconds; 0 if keys aren't locked.
     pub fn key_lock_ms(&self) -> u16 {
         self.key_lock_ms

@@ -13,16 +13,6 @@ use tokio::net::TcpStream;
 use super::{BUCKET, Config, Server, TestServer, config, on_both_stores, sdk};
 use crate::ServerError;
 
-#[tokio::test]
-async fn answers_are_dated_by_the_clock_of_the_objects() {
-    s3mq_clock::follow_tokio_from(0, 1_000_000_000_000_000)();
-    let server = Server::start(Config::in_memory(BUCKET)).await.unwrap();
-    let (mut stream, mut answer) = (TcpStream::connect(server.address).await.unwrap(), String::new());
-    stream.write_all(b"GET / HTTP/1.1\r\nHost: s3\r\nConnection: close\r\n\r\n").await.unwrap();
-    stream.read_to_string(&mut answer).await.unwrap();
-    assert!(answer.contains("date: Sun, 09 Sep 2001"), "{answer}");
-}
-
 on_both_stores!(identifies_itself);
 
 async fn identifies_itself(s: &TestServer) {

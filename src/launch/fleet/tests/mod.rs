@@ -38,7 +38,7 @@ async fn stored_rates(run: &Run) -> usize {
     crate::analysis::rates_in(directory.path()).len()
 }
 
-#[tokio::test(flavor = "local", start_paused = true)]
+#[s3mq_testkit::test]
 async fn skewed_clocks_are_corrected_within_one_put_and_one_get() {
     let world = World::new();
     let skews_us = [0, 2_000_000, -2_000_000, 1_234_567, -50_000, 3_600_000_000, -3_600_000_000, 999];
@@ -77,7 +77,7 @@ async fn skewed_clocks_are_corrected_within_one_put_and_one_get() {
     assert_eq!(stored_rates(&world.run()).await, 2);
 }
 
-#[tokio::test(flavor = "local", start_paused = true)]
+#[s3mq_testkit::test]
 async fn a_gate_within_the_uncertainty_is_no_pass() {
     let world = World::new();
     let _workers = (world.worker("a"), world.worker("b"));
@@ -90,7 +90,7 @@ async fn a_gate_within_the_uncertainty_is_no_pass() {
     assert_eq!(unmet(p50_us + uncertainty_us + 1), None);
 }
 
-#[tokio::test(flavor = "local", start_paused = true)]
+#[s3mq_testkit::test]
 async fn messages_cross_hosts_and_right_clocks_are_left_alone() {
     let world = World::new();
     let _workers = ["a", "b", "c"].map(|name| world.worker(name));
@@ -101,7 +101,7 @@ async fn messages_cross_hosts_and_right_clocks_are_left_alone() {
     }
 }
 
-#[tokio::test(flavor = "local", start_paused = true)]
+#[s3mq_testkit::test]
 async fn stale_reads_repeat_a_comparison_of_clocks_and_fail_if_they_last() {
     for (ms, rates, words) in [(3_000, 2, ""), (15_000, 0, "worker a: it reads stale objects")] {
         let world = World::new();
@@ -119,7 +119,7 @@ async fn stale_reads_repeat_a_comparison_of_clocks_and_fail_if_they_last() {
     }
 }
 
-#[tokio::test(flavor = "local", start_paused = true)]
+#[s3mq_testkit::test]
 async fn orders_have_no_path_or_address_and_a_rate_lists_nothing() {
     let world = World::new();
     *locked(&world.written) = Some(String::new());
@@ -133,7 +133,7 @@ async fn orders_have_no_path_or_address_and_a_rate_lists_nothing() {
     assert!(written.contains("\"topic\"") && !written.contains("private"));
 }
 
-#[tokio::test(flavor = "local", start_paused = true)]
+#[s3mq_testkit::test]
 async fn a_lost_worker_is_named_and_finished_rates_stay() {
     for (fate, seconds, words) in [
         ("killed", 30, "rate 2000: the producer failed: worker b has been silent for 20 s"),
@@ -162,7 +162,7 @@ async fn a_lost_worker_is_named_and_finished_rates_stay() {
     }
 }
 
-#[tokio::test(flavor = "local", start_paused = true)]
+#[s3mq_testkit::test]
 async fn a_worker_may_die_at_any_moment() {
     for second in (1..30).step_by(3) {
         let world = World::new();
@@ -175,7 +175,7 @@ async fn a_worker_may_die_at_any_moment() {
     }
 }
 
-#[tokio::test(flavor = "local", start_paused = true)]
+#[s3mq_testkit::test]
 async fn a_worker_that_dies_while_the_run_waits_gives_up_its_place() {
     for seconds in [0, 3, 60] {
         let world = World::new();
@@ -193,7 +193,7 @@ async fn a_worker_that_dies_while_the_run_waits_gives_up_its_place() {
     }
 }
 
-#[tokio::test(flavor = "local", start_paused = true)]
+#[s3mq_testkit::test]
 async fn a_join_timeout_does_not_count_dead_workers() {
     let world = World::new();
     let (_alive, dead, leader) = (world.worker("a"), world.worker("b"), world.leader(3, ""));
@@ -202,7 +202,7 @@ async fn a_join_timeout_does_not_count_dead_workers() {
     says(&leader.ends_within(295).await.1, "has 1 of its 3 workers (a)");
 }
 
-#[tokio::test(flavor = "local", start_paused = true)]
+#[s3mq_testkit::test]
 async fn tolerates_a_spurious_404_or_an_incomplete_listing() {
     let world = World::new();
     world.is_forgetful.store(true, Relaxed);
@@ -222,7 +222,7 @@ async fn tolerates_a_spurious_404_or_an_incomplete_listing() {
     assert!(world.keys().is_empty());
 }
 
-#[tokio::test(flavor = "local", start_paused = true)]
+#[s3mq_testkit::test]
 async fn a_start_time_that_comes_late_is_no_latency() {
     let world = World::new();
     *locked(&world.written) = Some(String::new());
@@ -235,7 +235,7 @@ async fn a_start_time_that_comes_late_is_no_latency() {
     says(&leader.ends_within(10).await.1, "on worker b: it got its start time");
 }
 
-#[tokio::test(flavor = "local", start_paused = true)]
+#[s3mq_testkit::test]
 async fn an_outage_of_the_store_loses_no_host() {
     let world = World::new();
     let (_worker, leader) = (world.worker("a"), world.leader(1, ""));
@@ -249,7 +249,7 @@ async fn an_outage_of_the_store_loses_no_host() {
     assert_eq!(steps[0].fleet.as_ref().unwrap().uncertainty_us, 0);
 }
 
-#[tokio::test(flavor = "local", start_paused = true)]
+#[s3mq_testkit::test]
 async fn a_dead_leader_is_named_and_clean_removes_the_rest() {
     let world = World::new();
     let (worker, leader, run) = (world.worker("a"), world.leader(1, ""), world.run());
@@ -269,7 +269,7 @@ async fn a_dead_leader_is_named_and_clean_removes_the_rest() {
     assert_eq!(world.leader(1, "").ends_within(60).await.1, "");
 }
 
-#[tokio::test(flavor = "local", start_paused = true)]
+#[s3mq_testkit::test]
 async fn workers_end_when_their_leader_does_at_any_stage() {
     // In a rate, the leader first waits for the figures so far, which these roles don't give.
     for (wanted, is_killed, seconds, words) in
@@ -289,7 +289,7 @@ async fn workers_end_when_their_leader_does_at_any_stage() {
     }
 }
 
-#[tokio::test(flavor = "local", start_paused = true)]
+#[s3mq_testkit::test]
 async fn of_two_leaders_one_leads() {
     let world = World::new();
     let (_worker, first, second) = (world.worker("a"), world.leader(1, ""), world.leader(1, ""));
@@ -300,7 +300,7 @@ async fn of_two_leaders_one_leads() {
     says(&world.worker("late").ends_within(1).await, "is over");
 }
 
-#[tokio::test(flavor = "local", start_paused = true)]
+#[s3mq_testkit::test]
 async fn a_join_timeout_lists_the_workers_that_joined() {
     let world = World::new();
     says(&world.worker("early").ends_within(301).await, "got no leader within 300 s");
@@ -314,7 +314,7 @@ async fn a_join_timeout_lists_the_workers_that_joined() {
     assert_eq!(world.keys(), ["run.json"]);
 }
 
-#[tokio::test(flavor = "local", start_paused = true)]
+#[s3mq_testkit::test]
 async fn a_worker_without_kafka_is_named_before_the_first_rate() {
     let world = World::new();
     let mut with_kafka = hello("a", None);
@@ -332,7 +332,7 @@ async fn a_worker_without_kafka_is_named_before_the_first_rate() {
     assert_eq!(world.keys(), ["run.json"]);
 }
 
-#[tokio::test(flavor = "local", start_paused = true)]
+#[s3mq_testkit::test]
 async fn waits_for_both_roles_and_dismisses_surplus_workers() {
     let world = World::new();
     let producer = |name| world.worker_with(hello(name, Some(Side::Producer)), 0);
@@ -348,7 +348,7 @@ async fn waits_for_both_roles_and_dismisses_surplus_workers() {
     assert_eq!(roles, ["a: producer 1 of 2, producer 2 of 2", "c: consumer"]);
 }
 
-#[tokio::test(flavor = "local", start_paused = true)]
+#[s3mq_testkit::test]
 async fn messages_come_once_and_in_order_though_old_writes_land_late() {
     let world = World::new();
     let open =
@@ -360,7 +360,7 @@ async fn messages_come_once_and_in_order_though_old_writes_land_late() {
         pause(POLL / 2).await;
         states.push(locked(&world.objects).clone());
         if message % 3 == 0 {
-            *locked(&world.objects) = states[rand::random_range(0..states.len())].clone();
+            *locked(&world.objects) = states[s3mq_seam::random::number() as usize % states.len()].clone();
         }
     }
     for message in 0..200 {
@@ -370,7 +370,7 @@ async fn messages_come_once_and_in_order_though_old_writes_land_late() {
     assert!(locked(&world.objects).values().all(|letter| letter.ends_with(b"[]}")));
 }
 
-#[tokio::test(flavor = "local", start_paused = true)]
+#[s3mq_testkit::test]
 async fn only_results_are_stored_and_only_when_they_change() {
     let (world, from, to) = (World::new(), tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let (run, mut published) = (world.run(), Published::default());
@@ -423,12 +423,12 @@ async fn bench_of(workers: usize) -> (Duration, u64) {
     (start, sent / workers as u64)
 }
 
-#[tokio::test(flavor = "local", start_paused = true)]
+#[s3mq_testkit::test]
 async fn twenty_workers_start_in_time() {
     assert!(bench_of(20).await.0 <= Duration::from_secs(10));
 }
 
-#[tokio::test(flavor = "local", start_paused = true)]
+#[s3mq_testkit::test]
 #[ignore = "slow: scripts/soak.sh runs it"]
 async fn five_hundred_workers_start_in_time_and_need_little() {
     // The test runs in a process of its own, so that no other test's memory is counted.

@@ -67,7 +67,8 @@ impl Connection {
             sleep(POLL).await;
         }
         let ms = if purpose == Purpose::DataGet { GET_MS } else { PUT_MS };
-        let one_way = || sleep(Duration::from_millis(rand::random_range(ms / 4..=ms - ms / 4)));
+        let one_way =
+            || sleep(Duration::from_millis(ms / 4 + s3mq_seam::random::number() % (ms - 2 * (ms / 4) + 1)));
         one_way().await;
         let answer = act(&mut locked(&self.world.objects));
         one_way().await;
@@ -141,7 +142,6 @@ impl<T> Process<T> {
 impl World {
     pub(super) fn new() -> Arc<Self> {
         LazyLock::force(&RECORDED);
-        s3mq_clock::follow_tokio()();
         Arc::default()
     }
 
@@ -232,9 +232,9 @@ struct Recording {
     files: Vec<Vec<u8>>,
 }
 
-static RECORDED: LazyLock<Vec<Recording>> = LazyLock::new(|| std::thread::spawn(record).join().unwrap());
+static RECORDED: LazyLock<Vec<Recording>> =
+    LazyLock::new(|| std::thread::spawn(|| s3mq_testkit::run(record())).join().unwrap());
 
-#[tokio::main(flavor = "current_thread")]
 async fn record() -> Vec<Recording> {
     let (memory, recorded, directory) =
         (Memory::default(), Arc::<Mutex<Vec<_>>>::default(), tempfile::tempdir().unwrap());

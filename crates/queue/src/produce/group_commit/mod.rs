@@ -20,6 +20,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use bytes::Bytes;
+use s3mq_seam::random;
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -32,7 +33,6 @@ use crate::log::data_files::restrict_stats;
 use crate::log::entry::{Entry, Origin, ProducerEpoch, StoredFile, commit_of_files};
 use crate::log::hints::Hints;
 use crate::log::lake::Lake;
-use crate::random;
 use crate::table::commit::{Committed, Committer, Proposal};
 use s3mq_clock::Anchor;
 

@@ -8,7 +8,7 @@ mod subscriptions;
 mod tables;
 mod test_tables;
 
-pub use self::errors::{Problem, sample_errors};
+pub use self::errors::Problem;
 pub use self::roles::MakeCheckpoint;
 pub(crate) use self::stores::check_reporting;
 pub use self::stores::{check_if_match, check_store, connect, ensure_bucket, measure_round_trips};

@@ -198,7 +198,7 @@ fn keep_busy(mut producer: Producer) -> tokio::sync::watch::Receiver<u64> {
 #[test]
 fn a_producer_closes_beside_one_that_commits_without_a_break() {
     for group_commit in [None, Some(SECOND / 1_000)] {
-        determinism::run(0, async {
+        run_seeded(0, async {
             let (_connection, lake) = table(&Arc::default()).await;
             let options =
                 ProducerOptions { checkpoint_interval: 0, group_commit, ..ProducerOptions::default() };

@@ -40,7 +40,7 @@ async fn latest_bounds(lake: &Lake) -> Vec<Value> {
 }
 
 async fn choose_stats_columns(lake: &Lake, names: &str) {
-    let (mut metadata, id) = (actions(lake, 0, "metaData").await.remove(0), crate::random::id());
+    let (mut metadata, id) = (actions(lake, 0, "metaData").await.remove(0), random::id());
     metadata["configuration"]["delta.dataSkippingStatsColumns"] = names.into();
     let entry = commit_of_metadata("SET TBLPROPERTIES", id, lake.store().now_ms(), &metadata);
     lake.write_entry(open(lake).await.unwrap().version + 1, entry.into(), id).await.unwrap();
@@ -54,7 +54,7 @@ fn ids_and_mails() -> Schema {
 #[test]
 fn running_producers_their_leader_and_compaction_obey_the_choice_of_statistics() {
     for count in [1, 2] {
-        determinism::run(0, async {
+        run_seeded(0, async {
             let (_connection, lake) = table(&Arc::default()).await;
             let mut producers = Vec::new();
             for _ in 0..count {
@@ -92,7 +92,7 @@ fn running_producers_their_leader_and_compaction_obey_the_choice_of_statistics()
 
 #[test]
 fn a_producer_compacts_long_before_anything_expires() {
-    determinism::run(0, async {
+    run_seeded(0, async {
         let (_connection, lake) = table(&Arc::default()).await;
         let schema =
             Schema::from_json(r#"{"type":"struct","fields":[{"name":"id","type":"long"}]}"#).unwrap();
@@ -153,7 +153,7 @@ async fn assert_snapshot_is_as_released(lake: &Lake) {
 }
 
 #[test]
-fn a_snapshot_of_compacted_files_has_the_order_of_the_commits() {
+fn seeds_a_snapshot_of_compacted_files_has_the_order_of_the_commits() {
     for seed in seeds(0..6) {
         let history = async |world: &mut World| {
             // Producers overlap and follow each other. Their clocks disagree, and some commit as a group.
@@ -185,7 +185,7 @@ fn a_snapshot_of_compacted_files_has_the_order_of_the_commits() {
 
 #[test]
 fn files_that_are_large_or_unreadable_keep_their_place_among_the_merged_ones() {
-    determinism::run(0, async {
+    run_seeded(0, async {
         let bucket = Arc::default();
         let (_connection, lake) = table(&bucket).await;
         let queue = Queue::from_checked(lake.clone());
@@ -234,7 +234,7 @@ async fn commit_batches(producer: &mut Producer, batches: usize) {
 /// With `--nocapture`, this prints its figures.
 #[test]
 fn a_queue_of_a_week_is_as_cheap_as_one_of_two_days() {
-    determinism::run(0, async {
+    run_seeded(0, async {
         let bucket = Arc::default();
         let (_connection, lake) = table(&bucket).await;
         let options = RetentionOptions { retention: 30 * SECOND, compact: false, ..compacting(1_000) };
@@ -257,7 +257,7 @@ fn a_queue_of_a_week_is_as_cheap_as_one_of_two_days() {
 
 #[test]
 fn a_checkpoint_names_a_removed_file_that_is_stored_or_may_only_be_unlisted() {
-    determinism::run(0, async {
+    run_seeded(0, async {
         let bucket = Arc::<Mutex<Bucket>>::default();
         let (_connection, lake) = table(&bucket).await;
         let options = RetentionOptions { retention: 30 * 86_400 * SECOND, ..compacting(5) };

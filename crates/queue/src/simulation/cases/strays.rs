@@ -34,7 +34,7 @@ fn a_commit_that_strays_far_beyond_the_end_of_the_next_table_is_taken_back() {
         frozen.found_table("of a deleted table", true, 0).unwrap();
         let mut old = Committer::after(frozen, 5_000, Instant::now());
         connection.freeze(Frozen::BeforeACommit);
-        let id = crate::random::id();
+        let id = random::id();
         let commit = tokio::spawn(async move { old.commit(commit_of_nothing(id, 0).into(), id).await });
         world.produce_batches(Frozen::No, 1, SECOND).await;
         sleep(5 * SECOND).await;
@@ -55,7 +55,7 @@ impl World {
     }
 
     /// Takes all objects out of the bucket.
-    fn take_table(&mut self) -> store::Objects {
+    fn take_table(&mut self) -> Objects {
         self.bucket.lock().ledger.forget_table();
         std::mem::take(&mut self.bucket.lock().objects)
     }
@@ -132,7 +132,7 @@ fn rows_that_stray_into_the_next_table_stay_only_if_it_has_their_columns() {
         Schema::from_json(format!(r#"{{"type":"struct","fields":[{{"name":"id","type":"{kind}"}}]}}"#)).ok()
     };
     for (next, files) in [(columns("long"), 1), (columns("string"), 0), (None, 0)] {
-        determinism::run(0, async {
+        run_seeded(0, async {
             let bucket = Arc::default();
             let (connection, lake) = table(&bucket).await;
             let options = |schema| ProducerOptions { schema, ..ProducerOptions::default() };

@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicUsize;
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use s3mq_seam::random;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 use uuid::Uuid;
@@ -17,7 +18,6 @@ use crate::error::CoreError;
 use crate::lease::{Lease, POLL, RENEWALS, ReleaseGuard, Taken, Watch};
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
-use crate::random;
 use crate::subscription::binding::bind;
 use crate::subscription::dead_letters::DeadLetters;
 use crate::subscription::delivery::Schedule;

@@ -15,6 +15,7 @@ use arrow_schema::{ArrowError, DataType, Schema};
 use bytes::Bytes;
 use parquet::arrow::ArrowWriter;
 use parquet::file::properties::WriterProperties;
+use s3mq_seam::random;
 
 use crate::consume::position::Position;
 use crate::data::columns::{DATA, DEAD_LETTER, KEY, PRODUCER, SEQ};
@@ -26,7 +27,6 @@ use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
 use crate::produce::checkpointer::Checkpointer;
 use crate::produce::producer::ProducerOptions;
-use crate::random;
 use crate::subscription::messages::Messages;
 use crate::table::checkpoint::RecentEntries;
 use crate::table::commit::Committer;

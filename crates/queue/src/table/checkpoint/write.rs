@@ -1,18 +1,18 @@
 //! Making one checkpoint.
 
 use std::error::Error;
-use std::iter;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
+use std::{io, iter};
 
 use delta_kernel::checkpoint::LastCheckpointHintStats;
 use delta_kernel::{Engine, SnapshotRef};
+use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
 use object_store::ObjectMeta;
+use s3mq_seam::{block_on, spawn_blocking};
 use serde_json::json;
-use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
-use tokio::task::spawn_blocking;
 
 use super::data_files::{Base, EntriesRead};
 use super::deleted_files::{IsDeleted, leave_out};
@@ -46,69 +46,71 @@ pub(crate) async fn make_checkpoint_without(
     is_deleted: IsDeleted,
 ) -> CheckpointAnswer {
     let (done, answer) = oneshot::channel();
-    let place = lake.clone();
-    let thread = std::thread::Builder::new().name("checkpoint".to_owned());
-    match thread.spawn(move || on_this_thread(&place, version, options, is_deleted, done)) {
-        #[cfg(test)]
-        Ok(thread) if crate::simulation::is_running() => {
-            thread.join().map(|()| answer).unwrap().await.unwrap()
-        }
-        Ok(_) => answer.await.unwrap_or_else(|_| failed("its thread ended".to_owned())),
-        Err(error) => failed(error.to_string()),
+    let is_beside_commits = options.requests_at_once <= 1;
+    let work = Box::pin(connect_and_write(lake.clone(), version, options, is_deleted, done));
+    if s3mq_seam::is_simulated() {
+        tokio::spawn(work);
+    } else if let Err(error) = on_own_runtime(work, is_beside_commits).await {
+        return failed(error.to_string());
     }
+    answer.await.unwrap_or_else(|_| failed("its thread ended".to_owned()))
 }
 
 fn failed(problem: String) -> CheckpointAnswer {
     (Requests::default(), Err(CoreError::Checkpoint(problem)))
 }
 
-fn on_this_thread(
-    lake: &Lake,
+/// Starts `work` on a new thread and runtime.
+async fn on_own_runtime(work: BoxFuture<'static, ()>, is_beside_commits: bool) -> io::Result<()> {
+    let (fail, failure) = oneshot::channel();
+    std::thread::Builder::new().name("checkpoint".to_owned()).spawn(move || {
+        if is_beside_commits {
+            // Where threads have no priority of their own, the checkpoint may delay commits, but still works.
+            let _ = s3mq_system::set_thread_nice(NICE);
+        }
+        // The kernel blocks the thread that calls it while the workers send its requests.
+        let workers = if is_beside_commits { 1 } else { 2 };
+        match tokio::runtime::Builder::new_multi_thread().worker_threads(workers).enable_all().build() {
+            Ok(runtime) => {
+                drop(fail);
+                runtime.block_on(work);
+                runtime.shutdown_background();
+            }
+            Err(error) => drop(fail.send(error)),
+        }
+    })?;
+    failure.await.map_or(Ok(()), Err)
+}
+
+async fn connect_and_write(
+    lake: Lake,
     version: u64,
     options: CheckpointOptions,
     is_deleted: IsDeleted,
     done: oneshot::Sender<CheckpointAnswer>,
 ) {
-    let is_beside_commits = options.requests_at_once <= 1;
-    if is_beside_commits {
-        // Where threads have no priority of their own, the checkpoint may delay commits, but still works.
-        let _ = s3mq_system::set_thread_nice(NICE);
-    }
-    // The kernel blocks the thread that calls it while the workers send its requests.
-    let workers = if is_beside_commits { 1 } else { 2 };
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(workers).enable_all().build();
-    let runtime = match runtime {
-        Ok(runtime) => runtime,
-        Err(error) => {
-            let _ = done.send(failed(error.to_string()));
-            return;
-        }
-    };
     let entries = Arc::new(EntriesRead::default());
     let reads = ObservedReads::new(options.requests_at_once.max(1), entries.clone());
     // Closed when the last call into the kernel has returned.
     let (call, mut calls) = mpsc::channel::<()>(1);
-    runtime.block_on(async {
-        let made = async move {
-            let store = lake.store().connect_observed(reads.clone()).await;
-            let store = store.map_err(|error| failed(error.to_string()))?;
-            let made = match Lake::new(&store, lake.prefix().clone()) {
-                Ok(own) => store
-                    .unless_full(write(own, reads, entries, version, options, is_deleted, call))
-                    .await
-                    .unwrap_or_else(|| {
-                        lake.store().note_full();
-                        Err(CoreError::Checkpoint("the store has no room for it".to_owned()))
-                    }),
-                Err(error) => Err(error),
-            };
-            Ok((store.requests(), made))
+    let made = async move {
+        let store = lake.store().connect_observed(reads.clone()).await;
+        let store = store.map_err(|error| failed(error.to_string()))?;
+        let made = match Lake::new(&store, lake.prefix().clone()) {
+            Ok(own) => store
+                .unless_full(write(own, reads, entries, version, options, is_deleted, call))
+                .await
+                .unwrap_or_else(|| {
+                    lake.store().note_full();
+                    Err(CoreError::Checkpoint("the store has no room for it".to_owned()))
+                }),
+            Err(error) => Err(error),
         };
-        let _ = done.send(made.await.unwrap_or_else(|nothing| nothing));
-        // A kernel call that was given up still waits for its request, and would panic if the runtime were gone.
-        calls.recv().await;
-    });
-    runtime.shutdown_background();
+        Ok((store.requests(), made))
+    };
+    let _ = done.send(made.await.unwrap_or_else(|nothing| nothing));
+    // A kernel call that was given up still waits for its request, and would panic if the runtime were gone.
+    calls.recv().await;
 }
 
 /// Lets the kernel write the checkpoint. Gives up if the store answers nothing for the stall timeout.
@@ -180,7 +182,7 @@ fn write_with_kernel(
     let snapshot = snapshot(lake, Some(version))?;
     let (protocol, metadata) = protocol_and_metadata(&snapshot)?;
     let writable = check_writable(lake, &protocol, &metadata, options.append_to_existing);
-    Handle::current().block_on(writable)?;
+    block_on(writable)?;
     if snapshot.log_segment().checkpoint_version == Some(version) {
         return Ok(());
     }
@@ -196,7 +198,7 @@ fn write_counted(
     is_deleted: IsDeleted,
 ) -> Result<(), AnyError> {
     let version = snapshot.version();
-    let base = Handle::current().block_on(Base::read(entries, lake, snapshot.log_segment()))?;
+    let base = block_on(Base::read(entries, lake, snapshot.log_segment()))?;
     let writer = snapshot.create_checkpoint_writer(engine)?;
     let data = writer.checkpoint_data(engine)?;
     let (counted, problem) = (data.state(), Arc::new(OnceLock::new()));
@@ -239,7 +241,7 @@ fn write_counted(
     let files = counted.add_actions_count();
     let hint =
         json!({ "version": version, "size": actions, "sizeInBytes": size_bytes, "numOfAddFiles": files });
-    Handle::current().block_on(async {
+    block_on(async {
         if last_checkpoint(lake).await? <= Some(version) {
             lake.write_file(&format!("_delta_log/{LAST_CHECKPOINT}"), hint.to_string().into()).await?;
         }

@@ -8,6 +8,7 @@ use std::collections::HashMap;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
+use s3mq_seam::random;
 use serde_json::Value;
 use tokio::time::Instant;
 
@@ -15,7 +16,6 @@ use super::{Committer, Fixed};
 use crate::error::CoreError;
 use crate::log::entry::{Entry, LiveFile, StoredFile, Txn, commit_of_expired, commit_of_nothing};
 use crate::log::lake::Lake;
-use crate::random;
 use crate::table::access::Access;
 use crate::table::identity::has_table;
 use crate::table::open::protocol_and_metadata_at;

@@ -1,43 +1,68 @@
-//! An S3 store in memory, at the level of HTTP, with the traits of older MinIO: `If-Match` on a missing key creates it, and a
-//! key that is being overwritten may seem to be missing. Each simulated process has a connection, by which it is frozen or
-//! killed.
+//! A bucket whose objects and faults a test reads and changes at any moment. Each simulated process has a [`Connection`],
+//! by which the test freezes it or cuts it off.
+//!
+//! The bucket has traits of older MinIO that the embedded server lacks: `If-Match` on a missing key creates it, and a key
+//! that is being overwritten may seem to be missing.
+
+#![allow(missing_docs, reason = "most fields and variants are plain from their names")]
+
+mod connection;
+mod notifications;
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, LazyLock, Weak};
-use std::thread::ThreadId;
+use std::fmt::Debug;
 use std::time::{Duration, UNIX_EPOCH};
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use http::request::Parts;
 use http::{Method, Response};
-use http_body_util::BodyExt;
-use object_store::client::{HttpClient, HttpError, HttpRequest, HttpResponse, HttpService};
-use parking_lot::Mutex;
-use tokio::sync::Notify;
-use twox_hash::XxHash64;
+use object_store::client::HttpResponse;
+use s3mq_seam::random;
 
-use super::ledger::Ledger;
-use super::notifications::Notifications;
-use crate::random;
-use crate::storage::{Config, Store};
+pub use connection::{Connection, Frozen};
+pub use notifications::{Notifications, Stream};
+
+/// A test's own record of what happens to the objects.
+pub trait Ledger: Debug + Send + 'static {
+    /// Called before `key` is added to `objects`.
+    fn written(&mut self, _objects: &Objects, _key: &str, _body: &[u8], _now_ms: i64) {}
+
+    fn deleted(&mut self, _key: &str, _age_ms: i64) {}
+
+    /// An object as the store returns it.
+    fn as_read(&self, _key: &str, body: &Bytes) -> Bytes {
+        body.clone()
+    }
+
+    /// The id of the table that is in the bucket.
+    fn table(&self) -> Option<String> {
+        None
+    }
+
+    /// Whether to refuse a request as too old. It was sent when the bucket had this table.
+    fn is_too_late(&self, _objects: &Objects, _request: &Parts, _table: Option<String>) -> bool {
+        false
+    }
+}
+
+impl Ledger for () {}
 
 #[derive(Clone, Debug)]
-pub(super) struct Object {
+pub struct Object {
     pub body: Bytes,
     pub written_ms: i64,
     e_tag: String,
     is_overwritten: bool,
 }
 
-pub(super) type Objects = BTreeMap<String, Object>;
+pub type Objects = BTreeMap<String, Object>;
 
 #[derive(Debug, Default)]
-pub(super) struct Bucket {
+pub struct Bucket<L = ()> {
     pub objects: Objects,
-    pub ledger: Ledger,
+    pub ledger: L,
     pub notifications: Notifications,
-    /// How much longer than a millisecond a PUT takes, and any other request.
+    /// How much longer than a round trip a PUT takes, and any other request.
     pub put_delay: Duration,
     pub other_delay: Duration,
     /// How far the store's clock is ahead of the hosts'.
@@ -61,7 +86,7 @@ pub(super) struct Bucket {
     pub replaced: Option<(&'static str, Objects)>,
     /// Changes the next log entry that the store returns and that adds a file.
     pub changed_entry: Option<fn(&str) -> String>,
-    /// The requests so far. The kernel's reads are left out: it sends them ahead, and drops those that it doesn't need.
+    /// The requests so far.
     pub requests: Vec<String>,
     /// The PUTs of processes that were cut off. They may still be applied.
     pub late_puts: Vec<(Parts, Bytes)>,
@@ -73,7 +98,7 @@ pub(super) struct Bucket {
 
 /// How many requests there were of each kind that S3 bills.
 #[derive(Debug, Default)]
-pub(super) struct Counts {
+pub struct Counts {
     pub puts: usize,
     pub gets: usize,
     pub lists: usize,
@@ -81,7 +106,7 @@ pub(super) struct Counts {
 
 impl Counts {
     /// Counts lines of [`Bucket::requests`].
-    pub(super) fn add(&mut self, requests: &[String]) {
+    pub fn add(&mut self, requests: &[String]) {
         for (_, request) in requests.iter().filter_map(|line| line.split_once(": ")) {
             match request.split_once(' ') {
                 Some(("PUT", _)) => self.puts += 1,
@@ -95,7 +120,7 @@ impl Counts {
 
 /// The requests that an outage affects.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Of {
+pub enum Of {
     All,
     Writes,
     /// Reads of objects. Listings still work.
@@ -118,149 +143,6 @@ impl Of {
     }
 }
 
-/// Where a process stands still.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Frozen {
-    No,
-    /// Before the process's next PUT, which reaches the store only when the process goes on.
-    BeforeAPut,
-    /// Before the process's next PUT of a log entry.
-    BeforeACommit,
-    /// Before the process gets the answer to its next PUT.
-    AfterAPut,
-    Now,
-}
-
-#[derive(Debug)]
-pub(super) struct Connection {
-    number: usize,
-    frozen: Mutex<Frozen>,
-    /// How many more requests get through; `None` for all. A gateway answers the others with 504.
-    requests_left: Mutex<Option<u32>>,
-    changed: Notify,
-    bucket: Arc<Mutex<Bucket>>,
-    thread: ThreadId,
-}
-
-/// The connections, by the host in their endpoint.
-static CONNECTIONS: LazyLock<Mutex<HashMap<String, Weak<Connection>>>> = LazyLock::new(Mutex::default);
-
-/// The client for a store of a simulation.
-fn client(config: &Config) -> Option<HttpClient> {
-    let host = config.endpoint.as_ref()?.host_str().filter(|host| host.ends_with(".simulated.invalid"))?;
-    Some(HttpClient::new(Service(CONNECTIONS.lock().get(host).and_then(Weak::upgrade))))
-}
-
-pub(super) async fn connect(bucket: &Arc<Mutex<Bucket>>, timeout: Duration) -> (Arc<Connection>, Store) {
-    crate::storage::SIMULATED.get_or_init(|| client);
-    bucket.lock().connections += 1;
-    let connection = Arc::new(Connection {
-        number: bucket.lock().connections,
-        frozen: Mutex::new(Frozen::No),
-        requests_left: Mutex::default(),
-        changed: Notify::new(),
-        bucket: bucket.clone(),
-        thread: std::thread::current().id(),
-    });
-    let host = format!("{}.simulated.invalid", uuid::Uuid::new_v4());
-    CONNECTIONS.lock().retain(|_, connection| connection.strong_count() > 0);
-    CONNECTIONS.lock().insert(host.clone(), Arc::downgrade(&connection));
-    let config = Config::of_server(&format!("http://{host}"), "s3mq", "key", "secret").unwrap();
-    (connection, Store::connect(config.with_timeouts(timeout, timeout, timeout)).await.unwrap())
-}
-
-#[derive(Debug)]
-struct Service(Option<Arc<Connection>>);
-
-#[async_trait]
-impl HttpService for Service {
-    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let Some(connection) = &self.0 else { return Ok(refusal(403, "AccessDenied")) };
-        let (mut request, body) = request.into_parts();
-        let (body, bucket) = (body.collect().await?.to_bytes(), &connection.bucket);
-        if std::thread::current().id() != connection.thread {
-            // delta-rs's kernel has threads of its own. The clock stands still while they work, so they can't wait.
-            let mut bucket = bucket.lock();
-            if request.method == Method::PUT {
-                bucket.requests.push(format!("kernel: PUT {}", request.uri.path()));
-            }
-            return Ok(bucket.serve(&request, body, false));
-        }
-        let (is_put, table) = (request.method == Method::PUT, bucket.lock().ledger.table.clone());
-        let delay = if is_put { bucket.lock().put_delay } else { bucket.lock().other_delay };
-        tokio::time::sleep(Duration::from_millis(1) + delay).await;
-        let is_commit = is_put && request.uri.path().contains("/_delta_log/");
-        connection.pass(is_put.then_some(Frozen::BeforeAPut)).await;
-        connection.pass(is_commit.then_some(Frozen::BeforeACommit)).await;
-        if connection.is_cut_off() {
-            bucket.lock().late_puts.extend(is_put.then_some((request, body)));
-            return Ok(refusal(504, ""));
-        }
-        if is_put && bucket.lock().is_racy && !bucket.lock().refuses(&request) {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-            request.headers.clear();
-        }
-        let mut answer = {
-            let mut bucket = bucket.lock();
-            bucket.now_ms = s3mq_clock::wall_us() / 1_000 + bucket.ahead_ms;
-            let hash = || format!("{:x}", XxHash64::oneshot(0, &body));
-            let (number, content) =
-                (connection.number, str::from_utf8(&body).map_or_else(|_| hash(), Into::into));
-            let target = request.uri.path_and_query().unwrap();
-            let line =
-                format!("{} ms, process {number}: {} {target} {content}", bucket.now_ms, request.method);
-            bucket.requests.push(line);
-            // No condition can keep a late deletion from reaching the next table, nor a first entry from
-            // landing among the remains of the previous table (docs/operating.md).
-            let (path, now) = (request.uri.path(), &bucket.ledger.table);
-            let is_late = match is_put && path == format!("/s3mq/t/_delta_log/{:020}.json", 0) {
-                true => now.is_none() && bucket.objects.keys().any(|key| key.starts_with("t/_delta_log/")),
-                false => request.method == Method::POST && now.is_some() && table != *now,
-            };
-            match bucket.outage {
-                _ if is_late => refusal(403, "RequestTimeTooSkewed"),
-                Some((status, code, of)) if of.includes(&request) => refusal(status, code),
-                _ => bucket.serve(&request, body, true),
-            }
-        };
-        answer.headers_mut().insert("date", date(bucket.lock().now_ms).parse().unwrap());
-        connection.pass(is_put.then_some(Frozen::AfterAPut)).await;
-        Ok(answer)
-    }
-}
-
-impl Connection {
-    pub(super) fn freeze(&self, how: Frozen) {
-        *self.frozen.lock() = how;
-        self.changed.notify_waiters();
-    }
-
-    pub(super) fn cut_off_after(&self, requests: u32) {
-        *self.requests_left.lock() = Some(requests);
-    }
-
-    pub(super) fn reconnect(&self) {
-        *self.requests_left.lock() = None;
-    }
-
-    /// Counts a request, and returns whether the connection is cut off.
-    fn is_cut_off(&self) -> bool {
-        let mut left = self.requests_left.lock();
-        let is_cut_off = *left == Some(0);
-        *left = left.map(|left| left.saturating_sub(1));
-        is_cut_off
-    }
-
-    async fn pass(&self, point: Option<Frozen>) {
-        if Some(*self.frozen.lock()) == point {
-            self.freeze(Frozen::Now);
-        }
-        while *self.frozen.lock() == Frozen::Now {
-            self.changed.notified().await;
-        }
-    }
-}
-
 fn refusal(status: u16, code: &str) -> HttpResponse {
     let body = if code.is_empty() { String::new() } else { format!("<Error><Code>{code}</Code></Error>") };
     Response::builder().status(status).body(body.into()).unwrap()
@@ -274,11 +156,11 @@ fn key_of(request: &Parts) -> &str {
     request.uri.path().trim_start_matches("/s3mq").trim_start_matches('/')
 }
 
-impl Bucket {
-    pub(super) fn apply_late_put(&mut self, index: usize) {
+impl<L: Ledger> Bucket<L> {
+    pub fn apply_late_put(&mut self, index: usize) {
         let (request, body) = self.late_puts.remove(index);
         self.now_ms = s3mq_clock::wall_us() / 1_000 + self.ahead_ms;
-        self.serve(&request, body, false);
+        self.serve(&request, body);
     }
 
     /// Whether the condition of a PUT doesn't hold.
@@ -309,7 +191,7 @@ impl Bucket {
         true
     }
 
-    fn serve(&mut self, request: &Parts, body: Bytes, has_faults: bool) -> HttpResponse {
+    fn serve(&mut self, request: &Parts, body: Bytes) -> HttpResponse {
         let key = key_of(request);
         if let Some((_, objects)) = self.replaced.take_if(|(end, _)| key.ends_with(*end)) {
             self.objects = objects;
@@ -317,7 +199,7 @@ impl Bucket {
         if self.denied.is_some_and(|text| request.uri.to_string().contains(text)) {
             return refusal(403, "AccessDenied");
         }
-        if has_faults && request.method == Method::GET && self.hides(key) {
+        if request.method == Method::GET && self.hides(key) {
             return refusal(404, "NoSuchKey");
         }
         let header = |name| request.headers.get(name).map(|value| value.to_str().unwrap());
@@ -326,9 +208,7 @@ impl Bucket {
             ("GET", _) if request.uri.query().is_some_and(|query| query.starts_with("events=")) => {
                 self.notifications.listen(request.uri.query().unwrap())
             }
-            ("GET", _) if key.is_empty() => {
-                answer.body(self.list(request.uri.query().unwrap(), has_faults).into())
-            }
+            ("GET", _) if key.is_empty() => answer.body(self.list(request.uri.query().unwrap()).into()),
             ("GET", None) => return refusal(404, "NoSuchKey"),
             ("HEAD", None) => return refusal(404, ""),
             ("GET" | "HEAD", Some(Object { body, written_ms, e_tag, .. })) => {
@@ -379,17 +259,15 @@ impl Bucket {
         answer.unwrap()
     }
 
-    fn list(&mut self, query: &str, has_faults: bool) -> String {
+    fn list(&mut self, query: &str) -> String {
         let query: HashMap<_, _> = url::form_urlencoded::parse(query.as_bytes()).collect();
         let [prefix, after] = ["prefix", "start-after"].map(|name| query.get(name).map_or("", AsRef::as_ref));
         let objects = self.objects.iter().filter(|(key, _)| key.starts_with(prefix) && key.as_str() > after);
         let mut objects: Vec<_> = objects.collect();
-        if has_faults {
-            let (all, (text, times)) = (objects.len(), self.unlisted);
-            objects.retain(|(key, _)| times == 0 || !key.contains(text));
-            self.unlisted.1 -= u32::from(objects.len() < all);
-            objects.retain(|(_, object)| !self.seems_missing(object, 0.3));
-        }
+        let (all, (text, times)) = (objects.len(), self.unlisted);
+        objects.retain(|(key, _)| times == 0 || !key.contains(text));
+        self.unlisted.1 -= u32::from(objects.len() < all);
+        objects.retain(|(_, object)| !self.seems_missing(object, 0.3));
         let contents = objects.into_iter().map(|(key, Object { body, written_ms, .. })| {
             let (size, time) =
                 (body.len(), chrono::DateTime::from_timestamp_millis(*written_ms).unwrap().to_rfc3339());

@@ -1,0 +1,156 @@
+//! The one place where a simulated world replaces the real one. It is internal to s3mq, and any release may change it.
+//!
+//! Only the test kit installs a [`World`], and only on its own thread. Everywhere else [`world`] returns `None`, and the
+//! functions of this crate use the machine.
+
+pub mod random;
+
+use std::any::Any;
+use std::cell::Cell;
+use std::io;
+use std::net::SocketAddr;
+use std::pin::{Pin, pin};
+use std::process::ExitStatus;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::io::{AsyncRead, AsyncWrite, DuplexStream};
+use tokio::runtime::Handle;
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinHandle;
+
+/// A future that a trait object can return.
+pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+thread_local! {
+    static WORLD: Cell<Option<&'static dyn World>> = const { Cell::new(None) };
+}
+
+/// What a simulation provides in the place of the machine.
+pub trait World: Sync {
+    /// The monotonic clock in nanoseconds, and the wall clock in Unix microseconds.
+    fn now(&self) -> (u64, i64);
+
+    /// The next random number of the simulation's seed.
+    fn random(&self) -> u64;
+
+    /// Turns blocking work into a future. The work may wait only in [`World::block_on`].
+    fn unblock(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()>;
+
+    /// Suspends the blocking work that calls it, until the future is ready.
+    fn block_on(&self, future: Pin<&mut dyn Future<Output = ()>>);
+
+    /// Returns the address of a new server, and the connections that clients open to it.
+    fn listen(&self) -> (SocketAddr, mpsc::UnboundedReceiver<DuplexStream>);
+
+    /// Returns an `HttpClient` of `object_store`, which is too large a dependency for the other users of this crate.
+    fn http_client(&self, timeout: Timeout) -> Box<dyn Any>;
+
+    /// Starts this program as a simulated process, with further environment variables.
+    fn start(&self, arguments: &[String], environment: &[(String, String)]) -> Started;
+
+    /// The simulated process that is running.
+    fn process(&self) -> Option<Arc<dyn Process>>;
+}
+
+/// What the timeout of an HTTP client limits.
+#[derive(Clone, Copy, Debug)]
+pub enum Timeout {
+    /// The time from the start of a request to the end of its answer.
+    Total(Duration),
+    /// The wait for each piece of an answer.
+    Read(Duration),
+}
+
+/// A child process with its standard streams. A stream that isn't a pipe is `None`.
+#[allow(missing_docs)]
+pub struct Started {
+    pub child: Box<dyn Child>,
+    pub stdin: Option<Box<dyn AsyncWrite + Send + Unpin>>,
+    pub stdout: Option<Box<dyn AsyncRead + Send + Unpin>>,
+    pub stderr: Option<Box<dyn AsyncRead + Send + Unpin>>,
+}
+
+/// A real or simulated process, as its parent sees it. Dropping it kills the process.
+pub trait Child: Send {
+    /// Sends SIGTERM.
+    fn terminate(&self);
+
+    /// Sends SIGKILL.
+    fn kill(&mut self);
+
+    /// Waits for the end of the process. Cancel safe.
+    fn wait(&mut self) -> BoxFuture<'_, io::Result<ExitStatus>>;
+}
+
+/// A simulated process, as it sees itself.
+pub trait Process: Send + Sync {
+    /// The value of an environment variable.
+    fn variable(&self, name: &str) -> Option<String>;
+
+    /// Writes to standard output.
+    fn write_stdout(&self, text: &str);
+
+    /// Writes to standard error.
+    fn write_stderr(&self, text: &str);
+
+    /// Reads a line of standard input, which is empty at the end of the input.
+    fn read_line(&self) -> BoxFuture<'_, String>;
+
+    /// Waits for SIGTERM.
+    fn terminated(&self) -> BoxFuture<'_, ()>;
+}
+
+/// Sets the world of this thread. `None` is the real one.
+pub fn install(world: Option<&'static dyn World>) {
+    WORLD.set(world);
+}
+
+/// The simulated world of this thread.
+#[inline]
+pub fn world() -> Option<&'static dyn World> {
+    WORLD.get()
+}
+
+/// Whether this thread runs a simulation.
+#[inline]
+pub fn is_simulated() -> bool {
+    world().is_some()
+}
+
+/// The simulated process that is running.
+pub fn process() -> Option<Arc<dyn Process>> {
+    world()?.process()
+}
+
+/// Like tokio's `spawn_blocking`. In a simulation, the work takes turns with the tasks instead of racing with them.
+pub fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
+    let Some(world) = world() else { return tokio::task::spawn_blocking(work) };
+    let (done, result) = oneshot::channel();
+    spawn_simulated(world.unblock(Box::new(move || drop(done.send(work())))), result)
+}
+
+/// A function of its own, so that tokio's task is compiled for each type of result and not for each closure.
+fn spawn_simulated<T: Send + 'static>(
+    work: BoxFuture<'static, ()>,
+    result: oneshot::Receiver<T>,
+) -> JoinHandle<T> {
+    tokio::spawn(async move {
+        work.await;
+        result.await.unwrap_or_else(|_| unreachable!("work that returns has sent its result"))
+    })
+}
+
+/// Waits for a future in the work of [`spawn_blocking`].
+pub fn block_on<T>(future: impl Future<Output = T>) -> T {
+    let mut output = None;
+    block_on_pinned(pin!(async { output = Some(future.await) }));
+    output.unwrap_or_else(|| unreachable!("the future is ready"))
+}
+
+fn block_on_pinned(future: Pin<&mut dyn Future<Output = ()>>) {
+    match world() {
+        Some(world) => world.block_on(future),
+        None => Handle::current().block_on(future),
+    }
+}

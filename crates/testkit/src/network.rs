@@ -1,0 +1,116 @@
+//! A network without sockets. A port stands for a server, and a connection is a pipe in memory that carries HTTP/1.1.
+
+use std::cell::{Cell, RefCell};
+use std::io::{self, ErrorKind};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures::stream;
+use http::header::HOST;
+use http_body_util::{BodyExt, StreamBody};
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use object_store::client::{
+    HttpClient, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpResponseBody, HttpService,
+};
+use s3mq_seam::Timeout;
+use tokio::io::{DuplexStream, duplex};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use crate::world::state;
+
+const FIRST_PORT: u16 = 10_000;
+/// What a connection buffers in each direction before its writer has to wait.
+const BUFFER_BYTES: usize = 64 << 10;
+
+pub(crate) struct Network {
+    /// The servers, from `FIRST_PORT` on.
+    servers: RefCell<Vec<Arc<dyn HttpService>>>,
+    round_trip: Cell<Duration>,
+}
+
+impl Default for Network {
+    fn default() -> Self {
+        // Without any delay, a client that asks in a loop would keep the clock from moving.
+        Self { servers: RefCell::default(), round_trip: Duration::from_millis(1).into() }
+    }
+}
+
+/// Sets the time that the network adds to each request from now on. It is a millisecond at first.
+pub fn set_round_trip(time: Duration) {
+    state().network.round_trip.set(time);
+}
+
+/// Gives a service an address.
+pub(crate) fn serve(service: Arc<dyn HttpService>) -> SocketAddr {
+    let state = state();
+    let mut servers = state.network.servers.borrow_mut();
+    let port = FIRST_PORT + u16::try_from(servers.len()).unwrap();
+    servers.push(service);
+    (Ipv4Addr::LOCALHOST, port).into()
+}
+
+pub(crate) fn listen() -> (SocketAddr, mpsc::UnboundedReceiver<DuplexStream>) {
+    let (connect, accept) = mpsc::unbounded_channel();
+    (serve(Arc::new(Listener(connect))), accept)
+}
+
+pub(crate) fn client(timeout: Timeout) -> HttpClient {
+    HttpClient::new(Client(timeout))
+}
+
+#[derive(Debug)]
+struct Client(Timeout);
+
+#[async_trait]
+impl HttpService for Client {
+    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let (timeout, start) = (self.0, Instant::now());
+        let deadline = move || match timeout {
+            Timeout::Total(time) => start + time,
+            Timeout::Read(time) => Instant::now() + time,
+        };
+        let timed_out = |_| HttpError::new(HttpErrorKind::Timeout, io::Error::from(ErrorKind::TimedOut));
+        let (head, body) = timeout_at(deadline(), send(request)).await.map_err(timed_out)??.into_parts();
+        let frames = stream::try_unfold(body, move |mut body| async move {
+            let frame = timeout_at(deadline(), body.frame()).await.map_err(timed_out)?.transpose()?;
+            Ok(frame.map(|frame| (frame, body)))
+        });
+        Ok(HttpResponse::from_parts(head, HttpResponseBody::new(StreamBody::new(frames))))
+    }
+}
+
+async fn send(request: HttpRequest) -> Result<HttpResponse, HttpError> {
+    let index = request.uri().port_u16().and_then(|port| port.checked_sub(FIRST_PORT));
+    let server = index.and_then(|index| state().network.servers.borrow().get(usize::from(index)).cloned());
+    let round_trip = state().network.round_trip.get();
+    sleep(round_trip).await;
+    server.ok_or_else(refused)?.call(request).await
+}
+
+fn refused() -> HttpError {
+    HttpError::new(HttpErrorKind::Connect, io::Error::from(ErrorKind::ConnectionRefused))
+}
+
+/// Opens a connection to a server for each request.
+#[derive(Debug)]
+struct Listener(mpsc::UnboundedSender<DuplexStream>);
+
+#[async_trait]
+impl HttpService for Listener {
+    async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let broken = |error| HttpError::new(HttpErrorKind::Interrupted, error);
+        let (ours, theirs) = duplex(BUFFER_BYTES);
+        self.0.send(theirs).map_err(|_| refused())?;
+        let (mut sender, connection) = http1::handshake(TokioIo::new(ours)).await.map_err(broken)?;
+        tokio::spawn(connection);
+        let uri = request.uri().clone();
+        request.headers_mut().insert(HOST, uri.authority().unwrap().as_str().parse().unwrap());
+        *request.uri_mut() = uri.path_and_query().unwrap().clone().into();
+        let answer = sender.send_request(request).await.map_err(broken)?;
+        Ok(answer.map(|body| HttpResponseBody::new(body.map_err(broken))))
+    }
+}

@@ -1,0 +1,156 @@
+//! Simulated processes. Each is a task with its own arguments, variables, standard streams and SIGTERM.
+//!
+//! The processes of a world share the working directory and all statics. Tokio doesn't say who spawned a task, so the
+//! output of a process's other tasks goes to the oldest running process. A kill drops only the main task.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::io;
+use std::os::unix::process::ExitStatusExt;
+use std::process::ExitStatus;
+use std::sync::Arc;
+
+use futures::FutureExt;
+use futures::future::Shared;
+use s3mq_seam::{BoxFuture, Child, Process, Started};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, DuplexStream, duplex};
+use tokio::sync::{Mutex, mpsc};
+use tokio::task::AbortHandle;
+use tokio_util::sync::CancellationToken;
+
+use crate::world::state;
+
+const SIGKILL: i32 = 9;
+/// The exit code of a Rust program that has panicked.
+const PANICKED: i32 = 101;
+
+/// The `main` of a program: it takes the arguments, and returns the exit code.
+pub type Program = fn(Vec<String>) -> BoxFuture<'static, u8>;
+
+#[derive(Default)]
+pub(crate) struct Processes {
+    program: Cell<Option<Program>>,
+    started: RefCell<Vec<Arc<Inside>>>,
+    inherited: RefCell<BTreeMap<String, String>>,
+}
+
+tokio::task_local! {
+    static CURRENT: Arc<Inside>;
+}
+
+/// Sets the program that the processes of this world run.
+pub fn set_program(program: Program) {
+    state().processes.program.set(Some(program));
+}
+
+/// Starts a process. It has these variables, and those of earlier processes that don't begin with `S3MQ_`.
+pub fn start(arguments: &[String], environment: &[(String, String)]) -> Started {
+    let Processes { program, started, inherited } = &state().processes;
+    let (program, mut inherited) = (program.get().expect("call `set_program` first"), inherited.borrow_mut());
+    inherited.retain(|name, _| !name.starts_with("S3MQ_"));
+    inherited.extend(environment.iter().cloned());
+    let ((to_stdin, stdin), (stdout, from_stdout), (stderr, from_stderr)) =
+        (duplex(usize::MAX), pipe(), pipe());
+    let terminated = CancellationToken::new();
+    let inside = Arc::new(Inside {
+        environment: inherited.clone(),
+        stdin: BufReader::new(stdin).into(),
+        stdout: stdout.downgrade(),
+        stderr: stderr.downgrade(),
+        terminated: terminated.clone(),
+    });
+    started.borrow_mut().push(inside.clone());
+    let arguments = arguments.to_vec();
+    let task = tokio::spawn(CURRENT.scope(inside, async move {
+        let _open_until_the_end = (stdout, stderr);
+        program(arguments).await
+    }));
+    let abort = task.abort_handle();
+    let status = task.map(|ended| match ended {
+        Ok(code) => ExitStatus::from_raw(i32::from(code) << 8),
+        Err(error) => ExitStatus::from_raw(if error.is_panic() { PANICKED << 8 } else { SIGKILL }),
+    });
+    Started {
+        child: Box::new(Outside { terminated, abort, status: status.boxed().shared() }),
+        stdin: Some(Box::new(to_stdin)),
+        stdout: Some(Box::new(from_stdout)),
+        stderr: Some(Box::new(from_stderr)),
+    }
+}
+
+pub(crate) fn current() -> Option<Arc<dyn Process>> {
+    let oldest =
+        || state().processes.started.borrow().iter().find(|one| one.stdout.strong_count() > 0).cloned();
+    Some(CURRENT.try_with(Arc::clone).ok().or_else(oldest)?)
+}
+
+/// A pipe whose writer never waits.
+fn pipe() -> (mpsc::UnboundedSender<String>, DuplexStream) {
+    let ((send, mut texts), (mut writer, reader)) = (mpsc::unbounded_channel::<String>(), duplex(usize::MAX));
+    tokio::spawn(async move {
+        while let Some(text) = texts.recv().await {
+            let _ = writer.write_all(text.as_bytes()).await;
+        }
+    });
+    (send, reader)
+}
+
+struct Inside {
+    environment: BTreeMap<String, String>,
+    stdin: Mutex<BufReader<DuplexStream>>,
+    stdout: mpsc::WeakUnboundedSender<String>,
+    stderr: mpsc::WeakUnboundedSender<String>,
+    terminated: CancellationToken,
+}
+
+impl Process for Inside {
+    fn variable(&self, name: &str) -> Option<String> {
+        self.environment.get(name).cloned()
+    }
+
+    fn write_stdout(&self, text: &str) {
+        let _ = self.stdout.upgrade().map(|pipe| pipe.send(text.to_owned()));
+    }
+
+    fn write_stderr(&self, text: &str) {
+        let _ = self.stderr.upgrade().map(|pipe| pipe.send(text.to_owned()));
+    }
+
+    fn read_line(&self) -> BoxFuture<'_, String> {
+        Box::pin(async {
+            let mut line = String::new();
+            self.stdin.lock().await.read_line(&mut line).await.unwrap();
+            line
+        })
+    }
+
+    fn terminated(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.terminated.cancelled())
+    }
+}
+
+struct Outside {
+    terminated: CancellationToken,
+    abort: AbortHandle,
+    status: Shared<BoxFuture<'static, ExitStatus>>,
+}
+
+impl Child for Outside {
+    fn terminate(&self) {
+        self.terminated.cancel();
+    }
+
+    fn kill(&mut self) {
+        self.abort.abort();
+    }
+
+    fn wait(&mut self) -> BoxFuture<'_, io::Result<ExitStatus>> {
+        Box::pin(self.status.clone().map(Ok))
+    }
+}
+
+impl Drop for Outside {
+    fn drop(&mut self) {
+        self.kill();
+    }
+}

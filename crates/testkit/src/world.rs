@@ -1,0 +1,127 @@
+//! The state of one simulation, and its side of the seam.
+
+use std::any::Any;
+use std::cell::RefCell;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
+use s3mq_seam::{BoxFuture, Process, Started, Timeout, World};
+use tokio::io::DuplexStream;
+use tokio::runtime::Builder;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout};
+
+use crate::blocking;
+use crate::network::{self, Network};
+use crate::process::{self, Processes};
+
+/// The year 2100. delta-rs's kernel reads the real clock, and must find nothing old by it.
+const WALL_START_US: i64 = 4_102_444_800_000_000;
+const MONOTONIC_START_NS: u64 = 1_000_000_000_000;
+/// If all tasks wait for each other, the clock jumps this far and the test fails.
+const DEADLOCK: Duration = Duration::from_secs(365 * 86_400);
+
+pub(crate) struct State {
+    start: Instant,
+    random: RefCell<SmallRng>,
+    pub(crate) network: Network,
+    pub(crate) processes: Processes,
+}
+
+thread_local! {
+    static STATE: RefCell<Option<Rc<State>>> = const { RefCell::new(None) };
+}
+
+pub(crate) fn state() -> Rc<State> {
+    STATE.with_borrow(Clone::clone).expect("call this within `s3mq_testkit::run`")
+}
+
+/// Runs a test in a new world with the seed 0.
+pub fn run<T>(test: impl Future<Output = T>) -> T {
+    run_seeded(0, test)
+}
+
+/// Runs a test in a new world, whose random numbers follow from the seed.
+pub fn run_seeded<T>(seed: u64, test: impl Future<Output = T>) -> T {
+    let mut output = None;
+    run_boxed(seed, Box::pin(async { output = Some(test.await) }));
+    output.unwrap()
+}
+
+/// Not generic, so that tokio's scheduler is compiled once, and optimized even if the test isn't.
+fn run_boxed(seed: u64, test: Pin<Box<dyn Future<Output = ()> + '_>>) {
+    // The world outlives the runtime, since tasks use it while they are dropped.
+    let _uninstall = Uninstall;
+    let runtime = Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build_local(Default::default())
+        .unwrap();
+    runtime.block_on(async {
+        STATE.set(Some(Rc::new(State {
+            start: Instant::now(),
+            // Inverted, so that a test's own generator with the same seed draws other numbers.
+            random: SmallRng::seed_from_u64(!seed).into(),
+            network: Network::default(),
+            processes: Processes::default(),
+        })));
+        s3mq_seam::install(Some(&Simulated));
+        timeout(DEADLOCK, test).await.expect("the test waits for something that never happens");
+    });
+}
+
+/// The simulated time since the world began.
+pub fn elapsed() -> Duration {
+    state().start.elapsed()
+}
+
+struct Uninstall;
+
+impl Drop for Uninstall {
+    fn drop(&mut self) {
+        s3mq_seam::install(None);
+        STATE.take();
+    }
+}
+
+struct Simulated;
+
+impl World for Simulated {
+    fn now(&self) -> (u64, i64) {
+        let elapsed = elapsed();
+        (MONOTONIC_START_NS + elapsed.as_nanos() as u64, WALL_START_US + elapsed.as_micros() as i64)
+    }
+
+    fn random(&self) -> u64 {
+        state().random.borrow_mut().random()
+    }
+
+    fn unblock(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
+        Box::pin(blocking::unblock(work))
+    }
+
+    fn block_on(&self, future: Pin<&mut dyn Future<Output = ()>>) {
+        blocking::block_on(future);
+    }
+
+    fn listen(&self) -> (SocketAddr, mpsc::UnboundedReceiver<DuplexStream>) {
+        network::listen()
+    }
+
+    fn http_client(&self, timeout: Timeout) -> Box<dyn Any> {
+        Box::new(network::client(timeout))
+    }
+
+    fn start(&self, arguments: &[String], environment: &[(String, String)]) -> Started {
+        process::start(arguments, environment)
+    }
+
+    fn process(&self) -> Option<Arc<dyn Process>> {
+        process::current()
+    }
+}
