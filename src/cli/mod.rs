@@ -60,8 +60,8 @@ use crate::output::console;
 use crate::system::first_process;
 use crate::system::machine::reuse_memory;
 
-/// s3mq's version and the commit it was built from.
-pub const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("S3MQ_COMMIT"), ")");
+/// s3mq's version and the commit it was built from. A build that isn't fully optimized says so.
+pub const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("S3MQ_BUILD"), ")");
 
 /// Measures a Delta Lake table on S3 or MinIO as a message queue.
 #[derive(Debug, Parser)]

@@ -124,7 +124,7 @@ pub(crate) struct RunInfo {
     pub(crate) version: String,
     /// Version of delta-rs.
     pub(crate) deltalake_version: String,
-    /// How s3mq was built: `release` or `debug`.
+    /// How s3mq was built: `release` if it is fully optimized, `debug` if it has debug assertions, or else `opt-level N`.
     pub(crate) build_profile: String,
     /// When the sweep began (RFC 3339, UTC); empty if it resumes results that don't say.
     pub(crate) begun: String,

@@ -58,7 +58,7 @@ fn with_results(arguments: &str) -> S3mq {
         edit(&to.join("100.json"), |file| {
             file["run"]["machine"] = serde_json::to_value(s3mq::machine::Machine::this()).unwrap();
             if let Some(profile) = file["run"].get_mut("build_profile") {
-                *profile = if cfg!(debug_assertions) { "debug" } else { "release" }.into();
+                *profile = env!("S3MQ_BUILD_PROFILE").into();
             }
         });
     }

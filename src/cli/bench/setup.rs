@@ -148,7 +148,7 @@ impl SetupArgs {
         let info = RunInfo {
             version: VERSION.to_owned(),
             deltalake_version: deltalake_version().to_owned(),
-            build_profile: if cfg!(debug_assertions) { "debug" } else { "release" }.to_owned(),
+            build_profile: env!("S3MQ_BUILD_PROFILE").to_owned(),
             begun: now(),
             invocation: None,
             tags: self.tags.iter().cloned().collect::<BTreeMap<_, _>>(),
