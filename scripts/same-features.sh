@@ -8,7 +8,7 @@ resolved() { cargo tree --locked --color never --prefix none --format '{p} {f}' 
 tested=$(resolved)
 # Crates that `cargo test` doesn't build at all, such as PyO3, can't be compiled twice.
 built_too() { awk 'NR == FNR { built[$1 " " $2]; next } ($1 " " $2) in built' <(echo "$tested") -; }
-for package in s3mq s3mq-queue s3mq-layers s3mq-python timezones; do
+for package in s3mq s3mq-queue s3mq-layers s3mq-python s3mq-simulated timezones; do
   for edges in normal,build normal,build,dev; do
     others=$(resolved --package $package --edges $edges | comm -23 - <(echo "$tested") | built_too)
     [ -z "$others" ] || { printf '%s\n' "$package has other features of these; add to crates/features:" "$others" >&2; exit 1; }

@@ -15,9 +15,9 @@ mod problem;
 mod roles;
 pub(crate) mod runs;
 mod session;
-mod step;
 #[cfg(test)]
-pub(crate) mod tests;
+pub(crate) mod simulation;
+mod step;
 pub(crate) mod tune;
 mod verdict;
 mod whole;

@@ -13,7 +13,7 @@ mod protocol;
 mod results;
 mod run;
 #[cfg(test)]
-mod tests;
+mod simulation;
 mod worker;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -29,7 +29,11 @@ impl TestStore {
 
     /// The embedded server with this configuration, whose bucket is `s3mq`.
     pub async fn of(config: s3mq_server::Config) -> Self {
-        let server = Server::start(config).await.unwrap();
+        Self::of_server(Server::start(config).await.unwrap()).await
+    }
+
+    /// A server that is running, whose bucket is `s3mq`.
+    pub async fn of_server(server: Server) -> Self {
         let keys = server.credentials();
         let config =
             Config::of_server(&server.endpoint(), "s3mq", &keys.access_key, &keys.secret_key).unwrap();
@@ -77,14 +81,14 @@ macro_rules! on_every_store {
             $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
             $(#[$ignore])?
             async fn $test() {
-                super::$test(&$crate::common::TestStore::embedded().await).await
+                super::$test(&super::TestStore::embedded().await).await
             })+
         }
         mod minio {
             $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
             #[ignore = "needs MinIO"]
             async fn $test() {
-                super::$test(&$crate::common::TestStore::of_minio().await).await
+                super::$test(&super::TestStore::of_minio().await).await
             })+
         }
     };

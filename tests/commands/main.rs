@@ -1,0 +1,63 @@
+//! Real processes, judged by their exit codes, files, counts and texts, and never by how long they took.
+//!
+//! Every test runs the built binary in a directory and an environment of its own. It waits for events instead of sleeping.
+
+// The harness looks into /proc.
+#![cfg(target_os = "linux")]
+#![allow(clippy::unwrap_used, clippy::expect_used)]
+
+#[macro_use]
+#[path = "../support/mod.rs"]
+mod support;
+
+mod architecture;
+mod assertions;
+mod checkpoints;
+mod clocks;
+mod compare;
+mod config_file;
+mod containers;
+mod corpus;
+mod credentials;
+mod decide;
+mod endpoints;
+mod faults;
+mod fleet;
+mod frozen;
+mod interruption;
+mod leases;
+mod log_age;
+mod maintain;
+mod manual;
+mod many;
+mod merge;
+mod messages;
+mod metadata_service;
+mod mistakes;
+mod oracle;
+mod output;
+mod pause;
+mod phases;
+mod prefix;
+mod released;
+mod report;
+mod roles;
+mod rows;
+mod schema;
+mod secrets;
+mod serve;
+mod stalls;
+mod store_failures;
+mod store_models;
+mod stores;
+mod subscriptions;
+mod surroundings;
+mod sweep;
+mod tables;
+mod terminal;
+mod usage;
+mod user_files;
+mod verdicts;
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_s3mq");
+const ROOT: &str = env!("CARGO_MANIFEST_DIR");

@@ -1,0 +1,51 @@
+//! `s3mq merge` adds up what goes together, and refuses the rest.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+
+use crate::support::harness::s3mq;
+
+const BENCH: &str = "bench --range-start 200 --range-step 200 --seconds-to-stream 1 --quiet";
+
+/// Adding a histogram twice would count its messages twice, and the sum of unlike runs describes neither. Each log
+/// states the settings of its run.
+#[test]
+fn logs_that_do_not_go_together_are_refused() {
+    let bench = s3mq(&format!("{BENCH} --range-end 400 --autocommit-duration-ms 50")).run();
+    bench.exits(0);
+    let merge = |logs: &str| s3mq(&format!("merge {logs}")).in_directory_of(&bench).run();
+    let (one, two) = ("benchmark-results/200.hlog", "benchmark-results/400.hlog");
+    merge(&format!("{one} {two}")).exits(0);
+
+    fs::copy(bench.path(one), bench.path("copy.hlog")).unwrap();
+    symlink(bench.path(one), bench.path("link.hlog")).unwrap();
+    for again in [one, "copy.hlog", "link.hlog"] {
+        merge(&format!("{one} {two} {again}")).exits(2).complains(&[one, again, "the same log"]);
+    }
+
+    let unlike = [
+        ("--autocommit-duration-ms 50 --message-size 100", "message_bytes"),
+        ("--autocommit-duration-ms 40", "autocommit_duration_ms"),
+        ("--autocommit-duration-ms 50 --store-model minio-lan", "store_server"),
+        ("--autocommit-duration-ms 50 --poll fixed", "poll"),
+    ];
+    let others =
+        unlike.map(|(options, named)| (s3mq(&format!("{BENCH} --range-end 200 {options}")).spawn(), named));
+    for (other, named) in others {
+        let other = other.finish();
+        other.exits(0);
+        fs::copy(other.path("benchmark-results/200.hlog"), bench.path("other.hlog")).unwrap();
+        merge(&format!("{one} other.hlog")).exits(2).complains(&["200.hlog", "other.hlog", named]);
+    }
+
+    let text = bench.read(one);
+    fs::write(bench.path("foreign.hlog"), text.replace("microseconds", "nanoseconds")).unwrap();
+    merge(&format!("{two} foreign.hlog")).exits(2).complains(&["foreign.hlog", "microseconds"]);
+
+    // A log of an older release, which doesn't describe its run.
+    let old: String = text.split_inclusive('\n').filter(|line| !line.starts_with("#[run: ")).collect();
+    fs::write(bench.path("old.hlog"), old).unwrap();
+    let merged = merge(&format!("{two} old.hlog"));
+    merged.exits(0).check(merged.stderr.starts_with("warning: old.hlog "), "no warning");
+    merge("old.hlog").exits(0).check(merge("old.hlog").stderr.is_empty(), "a log alone goes with itself");
+}

@@ -1,0 +1,290 @@
+//! What releases wrote and offered keeps working (docs/compatibility.md). The files are in `tests/released`.
+
+use std::collections::HashSet;
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+
+use object_store::ObjectStoreExt;
+use serde_json::Value;
+
+use crate::support::harness::{S3mq, files_below, s3mq};
+use crate::support::store::{ACCESS_KEY, SECRET_KEY, Store};
+use s3mq_queue::storage;
+
+/// These programs only have to compile.
+#[allow(dead_code, unused_variables)]
+#[rustfmt::skip]
+#[path = "../released"]
+mod programs {
+    #[path = "4b0107a/examples/consumer.rs"] mod first_consumer;
+    #[path = "4b0107a/examples/producer.rs"] mod first_producer;
+    #[path = "47941dd/examples/consumer.rs"] mod second_consumer;
+    #[path = "47941dd/examples/producer.rs"] mod second_producer;
+    #[path = "47941dd/examples/subscription.rs"] mod second_subscription;
+    #[path = "1f31d85/types.rs"] mod third_types;
+    #[path = "4ea5684/examples/quickstart.rs"] mod fourth_quickstart;
+    #[path = "4ea5684/examples/subscription.rs"] mod fourth_subscription;
+    #[path = "4ea5684/types.rs"] mod fourth_types;
+    #[path = "a9120da/types.rs"] mod fifth_types;
+}
+
+const RELEASES: [&str; 5] = ["4b0107a", "47941dd", "1f31d85", "4ea5684", "a9120da"];
+const SHORT_BENCH: &str = "bench --rate 100 --seconds-to-stream 1 --autocommit-duration-ms 100 --quiet";
+
+fn released(release: &str, name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(release).join(name)
+}
+
+fn json(file: &Path) -> Value {
+    serde_json::from_slice(&fs::read(file).unwrap()).unwrap()
+}
+
+fn edit(file: &Path, change: impl FnOnce(&mut Value)) {
+    let mut result = json(file);
+    change(&mut result);
+    fs::write(file, result.to_string()).unwrap();
+}
+
+/// A command that finds the results of each release in a directory of its name, as if made on this machine and profile.
+fn with_results(arguments: &str) -> S3mq {
+    let command = s3mq(arguments);
+    for release in RELEASES {
+        let (from, to) = (released(release, "results"), command.path(release));
+        fs::create_dir(&to).unwrap();
+        for name in files_below(&from) {
+            fs::copy(from.join(&name), to.join(&name)).unwrap();
+        }
+        edit(&to.join("100.json"), |file| {
+            file["run"]["machine"] = serde_json::to_value(s3mq::machine::Machine::this()).unwrap();
+            if let Some(profile) = file["run"].get_mut("build_profile") {
+                *profile = env!("S3MQ_BUILD_PROFILE").into();
+            }
+        });
+    }
+    command
+}
+
+/// A store that has the tables of a release under the names of their directories.
+fn with_table(release: &str) -> Store {
+    let (store, directory) = (Store::start(), released(release, ""));
+    let config = storage::Config::of_server(store.endpoint(), "s3mq", ACCESS_KEY, SECRET_KEY).unwrap();
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let client = storage::Store::connect(config).await.unwrap();
+        // The log sorts first, so no subscription is older than its table.
+        for name in files_below(&directory)
+            .into_iter()
+            .filter(|name| name.starts_with("table/") || name.starts_with("rows"))
+        {
+            let bytes = fs::read(directory.join(&name)).unwrap();
+            client.objects().put(&name.into(), bytes.into()).await.unwrap();
+        }
+    });
+    store
+}
+
+#[test]
+fn released_flags_parse() {
+    let is_known = |line: &str| {
+        let parsed = s3mq::fuzz::command_line(&line.split(' ').collect::<Vec<_>>());
+        // A flag alone may lack its value, or other flags.
+        !parsed.is_err_and(|error| {
+            error.contains("unexpected argument") || error.contains("unrecognized subcommand")
+        })
+    };
+    assert!(!is_known("bench --nothing") && !is_known("nothing --rate"));
+    let mut checked = HashSet::new();
+    for release in RELEASES {
+        for line in fs::read_to_string(released(release, "flags.txt")).unwrap().lines() {
+            assert!(!checked.insert(line.to_owned()) || is_known(line), "{release}: {line}");
+        }
+    }
+}
+
+#[test]
+fn earlier_options_of_a_consumer_take_effect() {
+    let store = with_table(RELEASES[0]);
+    let consumer = || store.s3mq("consumer --lake-path table");
+    let files = |command: S3mq| command.run().exits(0).files();
+    assert_eq!(files(consumer().args(["--raw-output=a", "--hlog-output=b", "--permits=50"])), ["a", "b"]);
+    let variables = || consumer().env("S3MQ_RAW_OUTPUT", "a").env("S3MQ_HLOG_OUTPUT", "b");
+    assert_eq!(files(variables()), ["a", "b"]);
+    assert_eq!(files(variables().env("S3MQ_RAW_OUTPUT", "true").env("S3MQ_HLOG_OUTPUT_PATH", "c")), ["c"]);
+    consumer().env("S3MQ_PERMITS", "0").run().refuses(&["--max-inflight-messages"]);
+}
+
+#[test]
+fn delays_are_fault_rules_after_those_of_the_file() {
+    let bench = s3mq(SHORT_BENCH).delaying("method = 'LIST'\ndelay_ms = 1");
+    let bench = bench.env("S3MQ_DELAY", "commit-put=1500us,list=0s,data-get=1ms").run();
+    let file = json(&bench.exits(0).path("benchmark-results/100.json"));
+    let delays = "commit-put=2ms,data-get=1ms";
+    assert_eq!(file["run"]["delays"], delays);
+    bench
+        .check(bench.read("benchmark-results/summary.csv").contains(&format!(",\"{delays}\"")), "the column");
+    for (rule, method) in ["LIST", "PUT", "GET"].into_iter().enumerate() {
+        assert_eq!(file["run"]["faults"]["rules"][rule]["method"], method);
+    }
+    let faults = &file["result"]["faults"];
+    bench.check([1, 2].iter().all(|&rule| faults[rule]["fired"].as_u64() > Some(0)), faults);
+
+    for (delay, words) in
+        [("list", "KIND=DURATION"), ("put=1s", "no kind"), ("list=61s", "60s"), ("list=1s,list=2s", "twice")]
+    {
+        s3mq("serve --delay").arg(delay).run().refuses(&["--delay", words]);
+    }
+}
+
+#[test]
+fn layers_runs_its_program_or_says_how_to_get_it() {
+    s3mq("layers --rate 5 --help").env("PATH", ".").run().refuses(&["s3mq-layers", "cargo install"]);
+    // In place of the program, a shell that exits with its argument.
+    let installed = s3mq("layers").args(["-c", "exit $1", "--help", "7"]).env("PATH", ".");
+    symlink("/bin/bash", installed.path("s3mq-layers")).unwrap();
+    installed.run().exits(7);
+}
+
+/// Asserts that `new` has every field of `old`, with the same type where both have a value.
+fn assert_has_fields(path: &str, old: &Value, new: &Value) {
+    match (old, new) {
+        (Value::Object(old), Value::Object(new)) => {
+            for (name, old) in old {
+                assert!(new.contains_key(name), "{path}.{name} is not written");
+                assert_has_fields(&format!("{path}.{name}"), old, &new[name]);
+            }
+        }
+        (Value::Array(old), Value::Array(new)) => {
+            old.iter().zip(new).for_each(|(old, new)| assert_has_fields(path, old, new));
+        }
+        (Value::Null, _) | (_, Value::Null) => {}
+        _ => assert_eq!(std::mem::discriminant(old), std::mem::discriminant(new), "{path}"),
+    }
+}
+
+#[test]
+fn released_fields_and_columns_are_written() {
+    let bench = s3mq(SHORT_BENCH).run();
+    let new = bench.exits(0).path("benchmark-results");
+    let file = json(&new.join("100.json"));
+    assert_eq!(file["format_version"], 3);
+    assert_eq!(file["result"]["consumer"]["effort"], file["result"]["consumer"]["resources"]);
+    assert_eq!(file["result"]["producer"]["epoch"], file["result"]["producers"][0]["epoch"]);
+    let columns = |file: PathBuf| csv::Reader::from_path(file).unwrap().headers().unwrap().clone();
+    for release in RELEASES {
+        let old = released(release, "results");
+        assert_has_fields(release, &json(&old.join("100.json")), &file);
+        for name in ["summary.csv", "100.csv", "100.intervals.csv"] {
+            let written = columns(new.join(name));
+            for column in &columns(old.join(name)) {
+                assert!(written.iter().any(|one| one == column), "{release}: {column} of {name}");
+            }
+        }
+    }
+}
+
+#[test]
+fn released_results_are_reported_compared_and_merged() {
+    let report = with_results("report 4b0107a 47941dd 1f31d85 4ea5684 a9120da").run();
+    // The verdicts of the last two releases are tentative.
+    let cells = ["  sustained", "  undecided"].map(|cell| report.stdout.matches(cell).count());
+    report.exits(0).check(cells == [RELEASES.len() - 2, 2], "the answers");
+    let page = report.read("report.html");
+    report.check(page.contains("<summary>100 messages/s: sustained</summary>"), "one verdict for all");
+    report.check(page.contains("begun unknown"), "when the first began");
+    report.check(
+        page.matches("<td>unknown</td>").count() == 2,
+        "its stage `queued` and its throttled requests",
+    );
+    with_results("compare 4b0107a 47941dd,1f31d85,4ea5684,a9120da").run().exits(0);
+    let merged = with_results("merge 4b0107a/100.hlog 47941dd/100.hlog").run();
+    merged.exits(0).check(merged.stdout.contains(" 470 "), "the messages of both");
+}
+
+#[test]
+fn the_reference_results_are_reported() {
+    s3mq("report").arg(concat!(env!("CARGO_MANIFEST_DIR"), "/benchmark-results/reference")).run().exits(0);
+}
+
+#[test]
+fn released_results_are_a_baseline() {
+    let bench = with_results(
+        "bench --rate 100 --seconds-to-stream 3 --quiet --baseline 4b0107a,47941dd,1f31d85,4ea5684,a9120da",
+    )
+    .run();
+    bench.exits(0);
+    for release in &RELEASES[1..] {
+        let merge = s3mq(&format!("merge {release}/100.hlog benchmark-results/100.hlog"));
+        merge.in_directory_of(&bench).run().exits(0);
+        s3mq(&format!("compare {release} benchmark-results")).in_directory_of(&bench).run().exits(0);
+    }
+}
+
+#[test]
+fn a_released_sweep_is_resumed() {
+    for release in RELEASES {
+        let sweep = "bench --range-start 100 --range-end 200 --range-step 100 --seconds-to-stream 3 --quiet";
+        let resume = || with_results(sweep).args(["--resume", "--output-dir", release]);
+        resume().arg("--consumers=2").run().exits(2).complains(&["another `consumers`"]);
+        let resumed = resume().run();
+        resumed.exits(0).check(resumed.stdout.contains("1 rates are finished, 1 are left"), "what is kept");
+        let report = s3mq("report --markdown").arg(release).in_directory_of(&resumed).run();
+        report.exits(0).check(report.stderr.contains("differ in `version`"), "the note");
+        report.check(["\n| 100 |", "\n| 200 |"].iter().all(|row| report.stdout.contains(row)), "one sweep");
+    }
+}
+
+#[test]
+fn a_newer_format_is_refused_by_name() {
+    for arguments in [
+        "report 47941dd",
+        "compare 4b0107a 47941dd",
+        "merge newer.hlog",
+        "bench --rate 100 --resume --output-dir 47941dd",
+    ] {
+        let command = with_results(arguments);
+        fs::write(command.path("47941dd/100.json"), r#"{"format_version":99}"#).unwrap();
+        fs::write(command.path("newer.hlog"), r#"#[run: {"format_version":99}]"#).unwrap();
+        command.run().exits(2).complains(&["format_version 99", "upgrade s3mq"]);
+    }
+}
+
+#[test]
+fn released_tables_are_appended_to_and_read_whole() {
+    for release in RELEASES {
+        let (producers, messages) = if release == "4b0107a" { (1, 200) } else { (3, 250) };
+        let store = with_table(release);
+        store.s3mq("producer --lake-path table --rate max --messages 10 --producer-id 9").run().exits(0);
+        let consumer = store.s3mq(&format!("consumer --lake-path table --producers {}", producers + 1)).run();
+        consumer.exits(0).check(consumer.event("consumed")["received"] == messages + 10, release);
+    }
+}
+
+#[test]
+fn released_subscriptions_go_on_where_they_were() {
+    for (release, name) in RELEASES[1..].iter().flat_map(|one| [(one, "exclusive"), (one, "key_shared")]) {
+        let store = with_table(release);
+        let of_it = |command: &str| store.s3mq(&format!("{command} --lake-path table --subscription {name}"));
+        let backlog = || {
+            let stats = of_it("stats --json").run();
+            serde_json::from_str::<Value>(&stats.exits(0).stdout).unwrap()["backlog"].take()
+        };
+        assert_eq!(backlog(), 50, "{release}: {name}");
+        let consumer = of_it("consumer --expected-messages 50").args(["--subscription-type", name]).run();
+        consumer.exits(0).check(consumer.event("consumed")["received"] == 50, name);
+        assert_eq!(backlog(), 0, "{release}: {name}");
+    }
+}
+
+#[test]
+fn released_rows_are_appended_to_and_keep_their_subscription_and_dead_letter() {
+    let store = with_table("a9120da");
+    let numbers = |arguments: &str| {
+        let received = store.s3mq(&format!("receive --lake-path {arguments}")).run();
+        let rows = received.exits(0).stdout.lines().map(|line| line.parse::<Value>().unwrap());
+        rows.map(|row| row["n"].as_u64().unwrap()).collect::<Vec<_>>()
+    };
+    store.s3mq("send --lake-path rows").stdin_of("{\"n\":30}\n").run().exits(0);
+    assert_eq!(numbers("rows"), Vec::from_iter(0..=30));
+    assert_eq!(numbers("rows --subscription exclusive"), Vec::from_iter(10..=30));
+    assert_eq!(numbers("rows-dead-letter"), [3]);
+}

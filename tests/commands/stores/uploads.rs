@@ -1,0 +1,68 @@
+//! Buckets that demand headers of every PUT.
+
+use super::{BENCH, ROLES, at};
+use crate::support::gateway::{Gateway, answer, refusal};
+use crate::support::store::Store;
+
+/// A store refuses PUTs without `header`: the error names the variable, and with it no PUT of a bench lacks the header.
+fn demands(header: &'static str, [status, code, message]: [&'static str; 3], variable: &str, value: &str) {
+    let store = Store::start();
+    let lacks = move |head: &str| head.starts_with("PUT ") && !head.contains(header);
+    let gateway =
+        Gateway::before(store.endpoint(), move |head| lacks(head).then(|| refusal(status, code, message)));
+    let bench = at(store.s3mq(BENCH), &gateway).env(variable, value).run();
+    assert_eq!(bench.exits(0).received("100"), 100);
+    assert!(!gateway.heads().iter().any(|head| lacks(head)));
+    for command in ["check", &format!("{} --no-preflight", ROLES[0])] {
+        at(store.s3mq(command), &gateway).run().exits(1).complains(&[code, message, variable]);
+    }
+}
+
+#[test]
+fn a_bucket_may_demand_encryption() {
+    let denied = ["403 Forbidden", "AccessDenied", "Denied"];
+    demands("x-amz-server-side-encryption: AES256", denied, "AWS_SERVER_SIDE_ENCRYPTION", "aes256");
+}
+
+#[test]
+fn a_bucket_may_demand_a_kms_key() {
+    let denied = ["404 Not Found", "kms:KeyNotFound", "No such key"];
+    demands("x-amz-server-side-encryption-aws-kms-key-id: ours", denied, "AWS_SSE_KMS_KEY_ID", "ours");
+}
+
+#[test]
+fn a_bucket_may_demand_checksums() {
+    let invalid = ["400 Bad Request", "InvalidRequest", "Send Content-MD5 or a checksum"];
+    demands("x-amz-checksum-sha256: ", invalid, "AWS_CHECKSUM_ALGORITHM", "SHA256");
+}
+
+#[test]
+fn wrong_settings_are_refused_by_name() {
+    let store = Store::start();
+    let check = |encryption| store.s3mq("check").env("AWS_SERVER_SIDE_ENCRYPTION", encryption);
+    check("yes").run().refuses(&["AWS_SERVER_SIDE_ENCRYPTION", "AES256"]);
+    check("AES256").env("AWS_SSE_KMS_KEY_ID", "key").run().refuses(&["AWS_SSE_KMS_KEY_ID", "aws:kms"]);
+    check("").env("AWS_CHECKSUM_ALGORITHM", "MD4").run().refuses(&["AWS_CHECKSUM_ALGORITHM", "SHA256"]);
+}
+
+#[tokio::test]
+async fn the_answers_of_a_store_show_whether_it_calls_kms_for_each_object() {
+    use object_store::ObjectStoreExt;
+    use s3mq_queue::storage::{self, Config};
+
+    for (encryption, bucket_key, calls_kms) in [
+        ("aws:kms", false, true),
+        ("aws:kms", true, false),
+        ("aws:kms:dsse", true, true),
+        ("AES256", false, false),
+    ] {
+        let name = "x-amz-server-side-encryption";
+        let headers =
+            format!("ETag: 1\r\n{name}: {encryption}\r\n{name}-bucket-key-enabled: {bucket_key}\r\n");
+        let gateway = Gateway::alone(move |_| answer("200 OK", &headers, ""));
+        let config = Config::of_server(&gateway.endpoint(), "s3mq", "key", "secret").unwrap();
+        let store = storage::Store::connect(config).await.unwrap();
+        store.objects().put(&"key".into(), "x".into()).await.unwrap();
+        assert_eq!(store.calls_kms(), calls_kms, "{encryption}, {bucket_key}");
+    }
+}

@@ -1,0 +1,8 @@
+//! Tables that other programs write, read or share with s3mq.
+
+mod other_clients;
+mod ownership;
+mod reading;
+mod rows;
+mod snippets;
+mod unmarked;

@@ -1,0 +1,79 @@
+//! Tables that get more columns while they are written to.
+
+use s3mq_queue::maintain;
+
+use super::following::{Foreign, plain};
+use super::writing::{compaction, schema, send_with};
+use super::*;
+use crate::support::common::python::run_python;
+use crate::support::common::streams::lake;
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Python"]
+async fn void_stops_no_producer_and_takes_only_null() {
+    let store = &TestStore::embedded().await;
+    let lake = lake(store, "void");
+    let python = |script| run_python(store, &prefix(&lake), script);
+    let builder = queue(store, &lake).await.producer().schema(schema(&orders()));
+    let running = builder.clone().open().await.unwrap();
+    python(
+        r#"
+rows = pa.Table.from_pylist([{"cents": 0, "remark": None, "to": {"zip": 1, "floor": None}}])
+write_deltalake(uri, rows, mode="append", schema_mode="merge", storage_options=options)
+"#,
+    );
+    running.send(r#"{"cents":1}"#).await.unwrap();
+    running.close().await.unwrap();
+    let restarted = builder.open().await.unwrap();
+    let error = restarted.send(r#"{"remark":"x"}"#).await.unwrap_err();
+    assert!(error.to_string().contains("the type void"), "{error}");
+    restarted.send(r#"{"cents":2,"remark":null,"to":{"zip":2,"floor":null}}"#).await.unwrap();
+    restarted.close().await.unwrap();
+    let check = r#"
+rows = DeltaTable(uri, storage_options=options).to_pyarrow_table().to_pylist()
+found = {row["cents"]: (row["remark"], row["to"]) for row in rows}
+assert found == {0: (None, {"zip": 1, "floor": None}), 1: (None, None), 2: (None, {"zip": 2, "floor": None})}, rows
+"#;
+    python(check);
+    assert_eq!(maintain(&lake, &compaction(2)).await.unwrap().compacted_files, 2);
+    python(check);
+    assert_eq!(receive(store, &lake, &[]).len(), 3);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn send_adds_columns_only_if_it_is_told_to() {
+    let store = &TestStore::embedded().await;
+    let (lake, note) = (lake(store, "add"), fields(&[("note", json!("string"))]));
+    assert_eq!(send_with(store, &lake, &orders(), &["--key", "customer"], &order(1)).0, 0);
+    for (more, words) in
+        [(&["--add-columns", "--key", "note"][..], "key column is"), (&[], "`note`; --add-columns")]
+    {
+        let (code, errors) = send_with(store, &lake, &note, more, "{}");
+        assert!(code != 0 && errors.contains(words), "{errors}");
+    }
+    let (code, errors) =
+        send_with(store, &lake, &note, &["--add-columns"], r#"{"customer":"x","note":"new"}"#);
+    assert_eq!(code, 0, "{errors}");
+    let rows =
+        [r#"c1 {"customer":"c1","cents":1,"note":null}"#, r#"x {"customer":"x","cents":null,"note":"new"}"#];
+    assert_eq!(receive(store, &lake, &["-K", " "]), rows);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_column_that_is_dropped_again_stops_only_a_producer_that_has_taken_it() {
+    let store = &TestStore::embedded().await;
+    let narrow = plain(&fields(&[("cents", json!("long"))]));
+    for (row, is_taken) in [("{}".to_owned(), false), (order(1), true)] {
+        let mut table = Foreign::new(store, narrow.clone()).await;
+        let builder = queue(store, &table.lake).await.producer().append_to_existing(true);
+        let producer = builder.commit_interval(std::time::Duration::from_secs(3_600)).open().await.unwrap();
+        table.commit(&[plain(&orders())]).await;
+        producer.send(row).await.unwrap();
+        table.commit(std::slice::from_ref(&narrow)).await;
+        let error = producer.close().await.err();
+        assert_eq!(
+            error.map(|error| error.to_string().contains("no column `customer`")),
+            is_taken.then_some(true)
+        );
+    }
+}

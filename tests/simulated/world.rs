@@ -1,0 +1,115 @@
+//! Several commands around one store, as simulated processes of a `#[s3mq_testkit::test]`.
+//!
+//! They share the statics and the working directory of the test program. So give them absolute paths, and run `bench`,
+//! `capacity`, `tune` and anything with `--config` or `--json` through the harness's `s3mq`, which starts a world for each.
+//! `send` and `receive` use the real standard streams, and can't run here.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use s3mq_seam::{Child, Started};
+use s3mq_testkit::{S3, process};
+use serde_json::Value;
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
+use tokio::time::timeout;
+
+use crate::support::common::TestStore;
+use crate::support::harness::{Finished, event};
+
+/// No wait takes longer, in simulated time.
+const DEADLINE: Duration = Duration::from_secs(900);
+
+/// Starts a store.
+pub(crate) async fn start(store: S3) -> TestStore {
+    TestStore::of_server(store.start().await).await
+}
+
+impl TestStore {
+    /// Starts `s3mq` with these arguments, separated by blanks, and the variables of this store.
+    pub(crate) fn spawn(&self, arguments: &str) -> Running {
+        process::set_program(s3mq::cli::simulated_main);
+        let words = Vec::from_iter(arguments.split_whitespace().map(str::to_owned));
+        let variables = self.environment().into_iter().map(|(name, value)| (name.to_owned(), value));
+        let Started { child, stdout, stderr, .. } = process::start(&words, &Vec::from_iter(variables));
+        let [stdout, stderr] =
+            [stdout, stderr].map(|pipe| Output { pipe: BufReader::new(pipe.unwrap()), text: String::new() });
+        Running { command: words.join(" "), child, stdout, stderr }
+    }
+
+    /// Runs a command to its end.
+    pub(crate) async fn run(&self, arguments: &str) -> Finished {
+        self.spawn(arguments).finish().await
+    }
+}
+
+/// A simulated process. It is killed when it is dropped.
+pub(crate) struct Running {
+    command: String,
+    child: Box<dyn Child>,
+    stdout: Output,
+    stderr: Output,
+}
+
+impl Running {
+    /// Waits until a role prints an event of this name that `wanted` accepts.
+    pub(crate) async fn wait_for_event(&mut self, name: &str, wanted: impl Fn(&Value) -> bool) -> Value {
+        match self.stdout.find(|line| event(line, name).filter(&wanted)).await {
+            Some(event) => event,
+            None => panic!("no such event `{name}`\n{}", self.collect().await),
+        }
+    }
+
+    /// Waits until the role has sent or received something.
+    pub(crate) async fn wait_for_progress(&mut self) {
+        self.wait_for_event("progress", |event| event["messages"].as_u64() > Some(0)).await;
+    }
+
+    /// Sends SIGTERM.
+    pub(crate) fn terminate(&self) {
+        self.child.terminate();
+    }
+
+    /// Waits for the command to end.
+    pub(crate) async fn finish(mut self) -> Finished {
+        let has_ended = timeout(DEADLINE, self.child.wait()).await.is_ok();
+        let finished = self.collect().await;
+        finished.check(has_ended, "it did not end and was killed");
+        finished
+    }
+
+    async fn collect(&mut self) -> Finished {
+        self.child.kill();
+        Finished {
+            command: self.command.clone(),
+            status: self.child.wait().await.unwrap(),
+            stdout: self.stdout.all().await,
+            stderr: self.stderr.all().await,
+            directory: Arc::new(tempfile::tempdir().unwrap()),
+        }
+    }
+}
+
+struct Output {
+    pipe: BufReader<Box<dyn AsyncRead + Send + Unpin>>,
+    /// What was read so far.
+    text: String,
+}
+
+impl Output {
+    async fn find<T>(&mut self, wanted: impl Fn(&str) -> Option<T>) -> Option<T> {
+        let search = async {
+            while let read @ 1.. = self.pipe.read_line(&mut self.text).await.unwrap() {
+                if let Some(found) = wanted(&self.text[self.text.len() - read..]) {
+                    return Some(found);
+                }
+            }
+            None
+        };
+        timeout(DEADLINE, search).await.ok()?
+    }
+
+    async fn all(&mut self) -> String {
+        self.pipe.read_to_string(&mut self.text).await.unwrap();
+        self.text.clone()
+    }
+}
