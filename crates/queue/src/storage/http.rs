@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use aws_sdk_s3::primitives::SdkBody;
 use aws_smithy_http_client::proxy::ProxyConfig;
-use aws_smithy_http_client::tls::Provider;
 use aws_smithy_http_client::tls::rustls_provider::CryptoMode;
+use aws_smithy_http_client::tls::{Provider, TlsContext, TrustStore};
 use aws_smithy_http_client::{Builder, Connector};
 use aws_smithy_runtime_api::client::http::{
     HttpClient as SdkHttpClient, HttpConnector as SdkHttpConnector, HttpConnectorFuture,
@@ -40,7 +40,7 @@ pub(super) fn clients(config: &Config) -> Result<(HttpClient, SharedHttpClient),
     }
     let pool = Pool::shared(config)?;
     let of_sdk = match config.trust {
-        Trust::System => pool.of_sdk.get_or_init(direct).clone(),
+        Trust::System => pool.of_sdk.get_or_init(|| direct(!config.plain_http())).clone(),
         Trust::Also(_) | Trust::Anyone => SdkAdapter(pool.clone().client()).into_shared(),
     };
     Ok((pool.client(), of_sdk))
@@ -61,9 +61,13 @@ pub(super) async fn stream_client(
 }
 
 /// The SDK's own HTTP client, without proxies.
-fn direct() -> SharedHttpClient {
-    Builder::new().build_with_connector_fn(|settings, components| {
-        let mut connector = Connector::builder().tls_provider(Provider::Rustls(CryptoMode::AwsLc));
+fn direct(uses_tls: bool) -> SharedHttpClient {
+    // Reading the system's certificates takes much of a short command's time.
+    let trusted = TrustStore::empty().with_native_roots(uses_tls);
+    let tls = TlsContext::builder().with_trust_store(trusted).build().unwrap_or_default();
+    Builder::new().build_with_connector_fn(move |settings, components| {
+        let mut connector =
+            Connector::builder().tls_provider(Provider::Rustls(CryptoMode::AwsLc)).tls_context(tls.clone());
         connector.set_connector_settings(settings.cloned());
         connector.set_sleep_impl(components.and_then(RuntimeComponents::sleep_impl));
         connector.set_proxy_config(Some(ProxyConfig::disabled()));
