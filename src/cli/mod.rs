@@ -60,7 +60,8 @@ use crate::output::console;
 use crate::system::first_process;
 use crate::system::machine::reuse_memory;
 
-/// s3mq's version and the commit it was built from. A build that isn't fully optimized says so.
+/// s3mq's version and the commit it was built from. A build that isn't fully optimized says so, and a debug
+/// build names no commit.
 pub const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("S3MQ_BUILD"), ")");
 
 /// Measures a Delta Lake table on S3 or MinIO as a message queue.
@@ -220,7 +221,7 @@ type Work = BoxFuture<'static, Result<Exit, Failure>>;
 /// What a command line asks for.
 enum Parsed {
     Command(Work),
-    /// All is done, since the line asked only for a text, such as the help, or was refused.
+    /// Nothing is left to run. The help, the configuration or a usage error has been printed.
     Done(Exit),
 }
 
@@ -228,26 +229,25 @@ fn parse_line(typed: Vec<OsString>) -> Result<Parsed, Failure> {
     if let Some(role) = storage::variable(crate::launch::local::ROLE_VARIABLE) {
         return Ok(Parsed::Command(Box::pin(role::run_child(role, typed))));
     }
-    let line = config_file::expanded(typed.clone(), &Cli::definition())?;
+    let definition = Cli::definition();
+    let line = config_file::expanded(typed.clone(), &definition)?;
     let wants_summary = line.iter().any(|word| word == "-h");
-    let definition = if wants_summary { help::shortened(Cli::definition()) } else { Cli::definition() };
-    let matches = definition.try_get_matches_from(line);
+    let parser = if wants_summary { help::shortened(definition.clone()) } else { definition.clone() };
+    let matches = parser.try_get_matches_from(line);
     if let Ok(matches) = &matches {
-        mistakes::warn_of_misreadings(&typed, &Cli::definition());
+        mistakes::warn_of_misreadings(&typed, &definition);
         config_file::remember(matches);
-        transport::refuse_unused(matches, &Cli::definition())?;
+        transport::refuse_unused(matches, &definition)?;
     }
-    if let Some(file) =
-        matches.as_ref().ok().and_then(|matches| config_file::printed(matches, &Cli::definition()))
-    {
+    if let Some(file) = matches.as_ref().ok().and_then(|matches| config_file::printed(matches, &definition)) {
         say(file.trim_end());
         return Ok(Parsed::Done(Exit::Ok));
     }
     match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
-        Ok(cli) => Ok(Parsed::Command(cli.run())),
+        Ok(cli) => Ok(Parsed::Command(cli.into_work())),
         // The help, the version, or a usage error.
         Err(error) => {
-            let error = mistakes::with_suggestion(error, &typed, &Cli::definition());
+            let error = mistakes::with_suggestion(error, &typed, &definition);
             console::show(&error);
             Ok(Parsed::Done(if error.use_stderr() { Exit::Usage } else { Exit::Ok }))
         }
@@ -280,7 +280,7 @@ impl Cli {
         DEFINITION.clone()
     }
 
-    fn run(self) -> Work {
+    fn into_work(self) -> Work {
         // These two commands pass a few large buffers from thread to thread.
         if matches!(self.command, Command::Send(_) | Command::Receive(_)) {
             s3mq_system::share_one_heap();

@@ -244,7 +244,5 @@ pub async fn connect_for(
 
 /// The value of an environment variable; `None` if it is unset or empty.
 pub fn variable(name: &str) -> Option<String> {
-    let value =
-        s3mq_seam::process().map_or_else(|| std::env::var(name).ok(), |process| process.variable(name));
-    value.filter(|value| !value.is_empty())
+    s3mq_seam::variable(name).filter(|value| !value.is_empty())
 }

@@ -43,7 +43,7 @@ impl Child {
             tokio::spawn(read_events(stdout, sender));
         }
         if let Some(stderr) = stderr {
-            tokio::spawn(pass_on(name, stderr));
+            tokio::spawn(s3mq_seam::in_this_process(pass_on(name, stderr)));
         }
         Ok(Self { process: child, stdin, events })
     }

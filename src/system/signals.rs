@@ -75,7 +75,7 @@ pub(crate) fn watch_and_read(
     Ok(token)
 }
 
-/// A simulated process needn't watch for its parent's end, which kills it.
+/// Watches only for SIGTERM. A simulated process is killed when its parent ends, so it can't become an orphan.
 fn watch_simulated(process: Arc<dyn Process>, lines: Vec<oneshot::Sender<String>>) -> CancellationToken {
     let stop = CancellationToken::new();
     let token = stop.clone();

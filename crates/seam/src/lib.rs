@@ -99,6 +99,9 @@ pub trait Process: Send + Sync {
 
     /// Waits for SIGTERM.
     fn terminated(&self) -> BoxFuture<'_, ()>;
+
+    /// Makes the future of a new task a part of this process.
+    fn adopt(self: Arc<Self>, task: BoxFuture<'static, ()>) -> BoxFuture<'static, ()>;
 }
 
 /// Sets the world of this thread. `None` is the real one.
@@ -121,6 +124,19 @@ pub fn is_simulated() -> bool {
 /// The simulated process that is running.
 pub fn process() -> Option<Arc<dyn Process>> {
     world()?.process()
+}
+
+/// The value of an environment variable of the running process.
+pub fn variable(name: &str) -> Option<String> {
+    process().map_or_else(|| std::env::var(name).ok(), |process| process.variable(name))
+}
+
+/// Wraps the future of a new task that prints, so that a simulation knows which process the output is from.
+pub fn in_this_process(task: impl Future<Output = ()> + Send + 'static) -> BoxFuture<'static, ()> {
+    match process() {
+        Some(process) => process.adopt(Box::pin(task)),
+        None => Box::pin(task),
+    }
 }
 
 /// Like tokio's `spawn_blocking`. In a simulation, the work takes turns with the tasks instead of racing with them.

@@ -25,13 +25,13 @@ mod world;
 
 use std::ops::Range;
 
-pub use network::set_round_trip;
+pub use network::{client, connect, listen, set_round_trip};
 pub use s3::{ACCESS_KEY, BUCKET, S3, SECRET_KEY};
 pub use s3mq_testkit_macros::test;
 pub use world::{elapsed, run, run_seeded};
 
-/// The seeds that `S3MQ_SIMULATION_SEEDS=FIRST..END` names, or else the default. The name of a test that calls this
-/// begins with `seeds_`, which is how the soak finds it.
+/// The seeds that `S3MQ_SIMULATION_SEEDS=FIRST..END` names, or else the default. The name of a test that draws its
+/// cases from them begins with `seeds_`, so that one filter selects all such tests.
 pub fn seeds(default: Range<u64>) -> Range<u64> {
     let Ok(seeds) = std::env::var("S3MQ_SIMULATION_SEEDS") else { return default };
     let parsed = seeds.split_once("..").and_then(|(first, end)| Some(first.parse().ok()?..end.parse().ok()?));

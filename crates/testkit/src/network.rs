@@ -1,6 +1,7 @@
 //! A network without sockets. A port stands for a server, and a connection is a pipe in memory that carries HTTP/1.1.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -29,13 +30,18 @@ const BUFFER_BYTES: usize = 64 << 10;
 pub(crate) struct Network {
     /// The servers, from `FIRST_PORT` on.
     servers: RefCell<Vec<Arc<dyn HttpService>>>,
+    listeners: RefCell<BTreeMap<SocketAddr, mpsc::UnboundedSender<DuplexStream>>>,
     round_trip: Cell<Duration>,
 }
 
 impl Default for Network {
     fn default() -> Self {
         // Without any delay, a client that asks in a loop would keep the clock from moving.
-        Self { servers: RefCell::default(), round_trip: Duration::from_millis(1).into() }
+        Self {
+            servers: RefCell::default(),
+            listeners: RefCell::default(),
+            round_trip: Duration::from_millis(1).into(),
+        }
     }
 }
 
@@ -53,12 +59,22 @@ pub(crate) fn serve(service: Arc<dyn HttpService>) -> SocketAddr {
     (Ipv4Addr::LOCALHOST, port).into()
 }
 
-pub(crate) fn listen() -> (SocketAddr, mpsc::UnboundedReceiver<DuplexStream>) {
+/// Returns the address of a new server, and the connections that clients open to it.
+pub fn listen() -> (SocketAddr, mpsc::UnboundedReceiver<DuplexStream>) {
     let (connect, accept) = mpsc::unbounded_channel();
-    (serve(Arc::new(Listener(connect))), accept)
+    let address = serve(Arc::new(Listener));
+    state().network.listeners.borrow_mut().insert(address, connect);
+    (address, accept)
 }
 
-pub(crate) fn client(timeout: Timeout) -> HttpClient {
+/// Opens a connection; `None` if nobody listens at the address.
+pub fn connect(address: SocketAddr) -> Option<DuplexStream> {
+    let (ours, theirs) = duplex(BUFFER_BYTES);
+    state().network.listeners.borrow().get(&address)?.send(theirs).ok().map(|()| ours)
+}
+
+/// An HTTP client of this network.
+pub fn client(timeout: Timeout) -> HttpClient {
     HttpClient::new(Client(timeout))
 }
 
@@ -97,17 +113,16 @@ fn refused() -> HttpError {
 
 /// Opens a connection to a server for each request.
 #[derive(Debug)]
-struct Listener(mpsc::UnboundedSender<DuplexStream>);
+struct Listener;
 
 #[async_trait]
 impl HttpService for Listener {
     async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let broken = |error| HttpError::new(HttpErrorKind::Interrupted, error);
-        let (ours, theirs) = duplex(BUFFER_BYTES);
-        self.0.send(theirs).map_err(|_| refused())?;
-        let (mut sender, connection) = http1::handshake(TokioIo::new(ours)).await.map_err(broken)?;
-        tokio::spawn(connection);
         let uri = request.uri().clone();
+        let stream = connect((Ipv4Addr::LOCALHOST, uri.port_u16().unwrap()).into()).ok_or_else(refused)?;
+        let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(broken)?;
+        tokio::spawn(connection);
         request.headers_mut().insert(HOST, uri.authority().unwrap().as_str().parse().unwrap());
         *request.uri_mut() = uri.path_and_query().unwrap().clone().into();
         let answer = sender.send_request(request).await.map_err(broken)?;

@@ -1,7 +1,8 @@
 //! Simulated processes. Each is a task with its own arguments, variables, standard streams and SIGTERM.
 //!
 //! The processes of a world share the working directory and all statics. Tokio doesn't say who spawned a task, so the
-//! output of a process's other tasks goes to the oldest running process. A kill drops only the main task.
+//! output of a process's other tasks goes to the oldest running process, unless they use `s3mq_seam::in_this_process`.
+//! A kill drops only the main task.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -126,6 +127,10 @@ impl Process for Inside {
 
     fn terminated(&self) -> BoxFuture<'_, ()> {
         Box::pin(self.terminated.cancelled())
+    }
+
+    fn adopt(self: Arc<Self>, task: BoxFuture<'static, ()>) -> BoxFuture<'static, ()> {
+        Box::pin(CURRENT.scope(self, task))
     }
 }
 

@@ -79,7 +79,8 @@ impl Topic for Table {
         let settings = producer_settings(args, anchor).checkpoints_by(self.checkpoints());
         let mut sender = TableSender::open(&self.polled(args.poll), settings, args.commit.interval()).await?;
         if let Some(retention) = args.retention.retention {
-            sender.background.spawn(upkeep::retain(self.flags.clone(), retention, args.keep_unacknowledged));
+            let rounds = upkeep::retain(self.flags.clone(), retention, args.keep_unacknowledged);
+            sender.background.spawn(s3mq_seam::in_this_process(rounds));
         }
         Ok(sender)
     }

@@ -167,6 +167,8 @@ impl Store {
             // Some S3-compatible servers don't know the checksums the SDK adds by default.
             .request_checksum_calculation(RequestChecksumCalculation::WhenRequired)
             .stalled_stream_protection(StalledStreamProtectionConfig::disabled())
+            // A simulated store sends simulated dates, but checks signatures by the machine's clock.
+            .disable_clock_skew_correction(s3mq_seam::is_simulated().then_some(true))
             .timeout_config(timeouts.build())
             .interceptor(CountingInterceptor(state.clone()));
         if let Some(endpoint) = endpoint {

@@ -1,4 +1,4 @@
-//! The way of one simulated process to a bucket.
+//! One simulated process's connection to a bucket.
 
 use std::sync::Arc;
 use std::time::Duration;
