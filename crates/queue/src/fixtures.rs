@@ -1,4 +1,4 @@
-//! Samples for tests, which only this crate can make.
+//! Samples for tests, which only this crate can make. Behind a feature, they would make tests compile the crate again.
 
 use object_store::path::Path;
 
@@ -9,6 +9,7 @@ use crate::subscription_spec::{SubscriptionName, SubscriptionType};
 
 /// An error for each variant of the private error, paired with that variant's name. Tests pin their texts and
 /// exit codes.
+#[inline]
 pub fn sample_errors(subscription: &SubscriptionName) -> Vec<(String, Error)> {
     use CoreError::*;
     let (place, detail, action) = (|| "s3://b/t".to_owned(), || "why".to_owned(), "open");

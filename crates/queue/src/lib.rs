@@ -38,7 +38,6 @@ mod compat;
 mod consume;
 mod data;
 mod error;
-#[cfg(any(test, feature = "fixtures"))]
 #[doc(hidden)]
 pub mod fixtures;
 #[doc(hidden)]
