@@ -240,17 +240,6 @@ fn probability_is_seeded_per_rule() {
 }
 
 #[test]
-fn a_rule_applies_only_in_its_time_window() {
-    let requests = [("GET", "a")];
-    assert_eq!(hits(&plan("[[rule]]\nafter = 3600\naction = 'reset'"), &requests), ["-"]);
-    assert_eq!(hits(&plan("[[rule]]\nuntil = 3600\naction = 'reset'"), &requests), ["reset"]);
-    let over = plan("[[rule]]\nuntil = 0.000001\naction = 'reset'");
-    std::thread::sleep(std::time::Duration::from_millis(1));
-    assert_eq!(hits(&over, &requests), ["-"]);
-    assert_eq!(counts(&over), [(0, 0)], "what comes outside its time is no match");
-}
-
-#[test]
 fn a_key_is_hidden_as_often_as_asked_and_only_where_it_was_there() {
     let plan = plan("[[rule]]\naction = 'hide'\nreads = 2");
     let summary = |key: &str| RequestSummary { method: "GET".to_owned(), key: key.to_owned() };

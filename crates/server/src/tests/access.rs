@@ -67,7 +67,7 @@ async fn a_directory_bucket_refuses_a_request_without_a_session() {
     let server = crate::Server::start(crate::Config::in_memory(bucket)).await.unwrap();
     let client = object_store::aws::AmazonS3Builder::new()
         .with_endpoint(server.endpoint())
-        .with_allow_http(true)
+        .with_client_options(super::client_options())
         .with_bucket_name(bucket)
         .with_access_key_id(&server.credentials().access_key)
         .with_secret_access_key(&server.credentials().secret_key);

@@ -1,27 +1,19 @@
-//! Faults, seen from a client.
+//! The faults that take no time, seen from a client.
 
-use std::time::Duration;
-
-use aws_sdk_s3::Client;
-use aws_sdk_s3::config::retry::RetryConfig;
 use bytes::Bytes;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::time::{Instant, timeout};
 
 use super::super::{Faults, Server};
 use super::{BUCKET, Config, TestServer, refusal, sdk};
 
 /// A server with these rules, whose client tries nothing twice.
-async fn with_rules(rules: &str) -> TestServer {
+pub(super) async fn with_rules(rules: &str) -> TestServer {
     let faults = Some(Faults::parse(rules).unwrap());
-    let server = Server::start(Config { faults, ..Config::in_memory(BUCKET) }).await.unwrap();
-    let once = sdk(&server, server.credentials()).config().to_builder();
-    let once = Client::from_conf(once.retry_config(RetryConfig::disabled()).build());
-    TestServer { sdk: once, server, dir: None }
+    TestServer::start(Config { faults, ..Config::in_memory(BUCKET) }).await
 }
 
-fn counts(s: &TestServer) -> Vec<(u64, u64)> {
+pub(super) fn counts(s: &TestServer) -> Vec<(u64, u64)> {
     s.server.fault_counts().iter().map(|count| (count.matched, count.fired)).collect()
 }
 
@@ -140,64 +132,6 @@ async fn a_body_can_break_off() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_slow_body_takes_its_time_and_comes_whole() {
-    let s = with_rules("[[rule]]\naction = 'slow-body'\nbytes_per_second = 100000").await;
-    let body = Bytes::from(vec![7; 20_000]);
-    s.put("key", body.clone()).await;
-    let begun = Instant::now();
-    let answer = s.sdk.get_object().bucket(BUCKET).key("key").send().await.unwrap();
-    assert_eq!(answer.content_length(), Some(20_000));
-    assert!(answer.body.collect().await.unwrap().into_bytes() == body);
-    assert!(begun.elapsed() >= Duration::from_millis(200), "{:?}", begun.elapsed());
-    assert_eq!(s.get("absent").await, None);
-    assert_eq!(counts(&s), [(2, 1)]);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_bandwidth_limit_is_shared_and_holds_both_ways() {
-    let s = with_rules("[[rule]]\nkey = 'slow*'\naction = 'bandwidth'\nbytes_per_second = 100000").await;
-    let body = Bytes::from(vec![7; 10_000]);
-    s.put("fast", vec![0; 1_000_000]).await;
-    let begun = Instant::now();
-    tokio::join!(s.put("slow/1", body.clone()), s.put("slow/2", body.clone()));
-    assert!(begun.elapsed() >= Duration::from_millis(200), "{:?}", begun.elapsed());
-    let begun = Instant::now();
-    let (one, two) = tokio::join!(s.get("slow/1"), s.get("slow/2"));
-    assert!(one.unwrap() == body && two.unwrap() == body);
-    assert!(begun.elapsed() >= Duration::from_millis(200), "{:?}", begun.elapsed());
-    assert_eq!(counts(&s), [(4, 4)]);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_timed_stall_ends_and_an_endless_one_blocks_nothing_else() {
-    let begun = Instant::now();
-    let s = with_rules(
-        "[[rule]]\nkey = 'a'\nnth = 1\naction = 'stall'\nseconds = 0.3\n\
-         [[rule]]\nkey = 'b'\naction = 'stall'\n\
-         [[rule]]\nkey = 'c'\nuntil = 1\naction = 'stall'",
-    )
-    .await;
-    s.put("c", "value").await;
-    assert!(begun.elapsed() >= Duration::from_secs(1));
-    let begun = Instant::now();
-    s.put("a", "value").await;
-    assert!(begun.elapsed() >= Duration::from_millis(300));
-    assert!(timeout(Duration::from_millis(300), s.put("b", "value")).await.is_err());
-    assert_eq!(s.get("a").await.unwrap(), "value");
-    let list = s.sdk.list_objects_v2().bucket(BUCKET).send().await.unwrap();
-    assert_eq!(list.contents().len(), 2);
-    // A stalled request doesn't hold up the server's shutdown either.
-    let address = s.server.address;
-    let mut stalled = TcpStream::connect(address).await.unwrap();
-    stalled.write_all(b"GET /bucket/b HTTP/1.1\r\nHost: localhost\r\n\r\n").await.unwrap();
-    while s.server.fault_counts()[1].fired < 2 {
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    }
-    timeout(Duration::from_secs(60), s.server.shutdown()).await.unwrap();
-    assert_eq!(stalled.read(&mut [0; 64]).await.unwrap_or(0), 0, "it was answered");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_condition_can_be_ignored() {
     let s = with_rules("[[rule]]\naction = 'ignore-condition'\nkey = 'a'").await;
     for key in ["a", "b"] {
@@ -210,24 +144,6 @@ async fn a_condition_can_be_ignored() {
         assert_eq!(delete.is_ok(), key == "a", "{key}");
     }
     assert_eq!(counts(&s), [(3, 3)]);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_racy_condition_sees_only_finished_writes() {
-    let s = with_rules("[[rule]]\naction = 'racy-condition'\ndelay_ms = 100").await;
-    let create = |key: &str| s.sdk.put_object().bucket(BUCKET).key(key).if_none_match("*").send();
-    // On a busy machine, one write may be over before the other begins.
-    for attempt in 0.. {
-        assert!(attempt < 100, "never did both win");
-        let key = attempt.to_string();
-        let (one, other) = tokio::join!(create(&key), create(&key));
-        assert_eq!(refusal(&create(&key).await.unwrap_err()), (412, "PreconditionFailed"));
-        if one.is_ok() && other.is_ok() {
-            break;
-        }
-    }
-    let racy = Faults::parse("[[rule]]\naction = 'racy-condition'\ndelay_ms = 1").unwrap();
-    assert!(racy.check_for_a_proxy().unwrap_err().to_string().contains("`racy-condition`"));
 }
 
 /// The keys and common prefixes of a listing.

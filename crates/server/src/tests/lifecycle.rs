@@ -2,12 +2,9 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
 
-use aws_sdk_s3::presigning::PresigningConfig;
 use bytes::Bytes;
 use tempfile::TempDir;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::{BUCKET, Config, Server, TestServer, config, on_both_stores, sdk};
@@ -127,31 +124,6 @@ async fn startup_errors_name_their_cause() {
     let bad = Config { buckets: vec!["No Bucket".to_owned()], ..config(None) };
     let error = Server::start(bad).await.unwrap_err();
     assert!(matches!(error, ServerError::InvalidBucket { .. }), "{error}");
-}
-
-#[tokio::test]
-async fn shutdown_ends_with_connections_open() {
-    let s = TestServer::in_memory().await;
-    // The SDK's connections stay open in its pool; this one never sends anything.
-    s.put("key", "value").await;
-    let address = s.server.address;
-    let mut idle = TcpStream::connect(address).await.unwrap();
-    // This connection stops in the middle of a body.
-    let presigned = PresigningConfig::expires_in(Duration::from_secs(600)).unwrap();
-    let put = s.sdk.put_object().bucket(BUCKET).key("key").presigned(presigned).await.unwrap();
-    let path = put.uri().strip_prefix(&s.server.endpoint()).unwrap();
-    let head = format!("PUT {path} HTTP/1.1\r\nHost: {address}\r\nContent-Length: 10\r\n\r\nhalf");
-    let mut stuck = TcpStream::connect(address).await.unwrap();
-    stuck.write_all(head.as_bytes()).await.unwrap();
-    // The unfinished write doesn't block other requests for its key.
-    s.put("key", "another").await;
-    assert_eq!(s.get("key").await, Some(Bytes::from("another")));
-
-    let ended = tokio::time::timeout(Duration::from_secs(60), s.server.shutdown()).await;
-    assert!(ended.is_ok(), "shutdown waits for its clients");
-    assert!(TcpStream::connect(address).await.is_err(), "still listening");
-    assert_eq!(idle.read(&mut [0]).await.unwrap_or(0), 0, "the idle connection is still open");
-    assert_eq!(stuck.read(&mut [0]).await.unwrap_or(0), 0, "the stuck request was answered");
 }
 
 #[tokio::test]

@@ -1,27 +1,32 @@
 //! One suite over both stores, through real HTTP, with the two clients that matter: the AWS SDK
-//! and `object_store`.
+//! and `object_store`. Tests that depend on time are in `simulated`, or use `stopped_clock` if they need real sockets.
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 mod access;
 mod conditions;
-mod delays;
 mod faults;
 mod keys;
 mod lifecycle;
 mod limits;
 mod listing;
-mod model;
 mod multipart;
 mod objects;
 mod proxy;
 mod races;
+mod simulated;
+mod stopped_clock;
 
 use std::path::Path;
 use std::sync::Arc;
 
 use aws_sdk_s3::Client;
-use aws_sdk_s3::config::{BehaviorVersion, Region, RequestChecksumCalculation, ResponseChecksumValidation};
+use aws_sdk_s3::config::retry::RetryConfig;
+use aws_sdk_s3::config::timeout::TimeoutConfig;
+use aws_sdk_s3::config::{
+    BehaviorVersion, IdentityCache, Region, RequestChecksumCalculation, ResponseChecksumValidation,
+    StalledStreamProtectionConfig,
+};
 use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
 use bytes::Bytes;
 use object_store::ClientOptions;
@@ -41,6 +46,12 @@ struct TestServer {
 }
 
 impl TestServer {
+    /// A server whose client tries nothing twice.
+    async fn start(config: Config) -> Self {
+        let server = Server::start(config).await.unwrap();
+        Self { sdk: without_retries(&sdk(&server, server.credentials())), server, dir: None }
+    }
+
     async fn in_memory() -> Self {
         let server = Server::start(config(None)).await.unwrap();
         Self { sdk: sdk(&server, server.credentials()), server, dir: None }
@@ -91,6 +102,11 @@ fn config(data_dir: Option<&Path>) -> Config {
     Config { data_dir: data_dir.map(Path::to_owned), ..Config::in_memory(BUCKET) }
 }
 
+/// Options without timeouts, which a busy machine could exceed.
+fn client_options() -> ClientOptions {
+    ClientOptions::new().with_allow_http(true).with_timeout_disabled().with_connect_timeout_disabled()
+}
+
 fn object_store_at(endpoint: &str, credentials: &Credentials, unsigned_payload: bool) -> AmazonS3 {
     AmazonS3Builder::new()
         .with_endpoint(endpoint)
@@ -99,7 +115,7 @@ fn object_store_at(endpoint: &str, credentials: &Credentials, unsigned_payload: 
         .with_access_key_id(&credentials.access_key)
         .with_secret_access_key(&credentials.secret_key)
         .with_unsigned_payload(unsigned_payload)
-        .with_client_options(ClientOptions::new().with_allow_http(true))
+        .with_client_options(client_options())
         .build()
         .unwrap()
 }
@@ -108,6 +124,7 @@ fn sdk(server: &Server, credentials: &Credentials) -> Client {
     sdk_at(&server.endpoint(), credentials)
 }
 
+/// A client without timeouts. Within a simulation, it uses the simulated network.
 fn sdk_at(endpoint: &str, credentials: &Credentials) -> Client {
     let credentials = aws_sdk_s3::config::Credentials::new(
         &credentials.access_key,
@@ -116,7 +133,7 @@ fn sdk_at(endpoint: &str, credentials: &Credentials) -> Client {
         None,
         "test",
     );
-    let config = aws_sdk_s3::config::Builder::new()
+    let mut config = aws_sdk_s3::config::Builder::new()
         .behavior_version(BehaviorVersion::latest())
         .region(Region::new("us-east-1"))
         .endpoint_url(endpoint)
@@ -124,8 +141,18 @@ fn sdk_at(endpoint: &str, credentials: &Credentials) -> Client {
         .force_path_style(true)
         .request_checksum_calculation(RequestChecksumCalculation::WhenRequired)
         .response_checksum_validation(ResponseChecksumValidation::WhenRequired)
-        .build();
-    Client::from_conf(config)
+        .timeout_config(TimeoutConfig::disabled())
+        .stalled_stream_protection(StalledStreamProtectionConfig::disabled())
+        // The cache has a timeout for loading credentials.
+        .identity_cache(IdentityCache::no_cache());
+    if s3mq_seam::is_simulated() {
+        config = simulated::on_the_network(config);
+    }
+    Client::from_conf(config.build())
+}
+
+fn without_retries(client: &Client) -> Client {
+    Client::from_conf(client.config().to_builder().retry_config(RetryConfig::disabled()).build())
 }
 
 /// The status and code a server refused with.

@@ -259,27 +259,30 @@ async fn the_sdk_with_its_default_checksums(s: &TestServer) {
 }
 
 async fn readers_see_whole_objects_while_they_are_replaced(s: &TestServer) {
+    // This client takes less processor time than the SDK, and doesn't hash the bodies.
+    let client = s.object_store(true);
+    let put = async |body: Vec<u8>| client.put(&"key".into(), body.into()).await.unwrap();
     // Small objects are replaced between a reader's look-up and its opening, large ones while it reads.
     for (size, writes) in [(100, 300), (2_000_000, 20)] {
-        s.put("key", vec![0; size]).await;
+        put(vec![0; size]).await;
         let (stop, stopped) = tokio::sync::watch::channel(());
         let readers: Vec<_> = (0..4)
             .map(|_| {
-                let (get, stopped) = (s.sdk.get_object().bucket(BUCKET).key("key"), stopped.clone());
+                let (client, stopped) = (client.clone(), stopped.clone());
                 tokio::spawn(async move {
                     while stopped.has_changed().is_ok() {
-                        let answer = get.clone().send().await.unwrap();
-                        let got = answer.body.collect().await.unwrap().into_bytes();
+                        let got = client.get(&"key".into()).await.unwrap().bytes().await.unwrap();
                         let value = got[0];
                         assert_eq!(got.len(), size + usize::from(value));
-                        assert!(got.iter().all(|byte| *byte == value), "a mix of two writes");
+                        // All bytes are equal. Comparing slices is fast in an unoptimized build too.
+                        assert!(got[1..] == got[..got.len() - 1], "a mix of two writes");
                     }
                 })
             })
             .collect();
         for i in 1..=writes {
             let value = (i % 250) as u8;
-            s.put("key", vec![value; size + usize::from(value)]).await;
+            put(vec![value; size + usize::from(value)]).await;
         }
         drop(stop);
         for reader in readers {

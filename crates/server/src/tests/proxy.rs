@@ -1,29 +1,29 @@
-//! A proxy in front of a server, seen from clients of it.
+//! A proxy in front of a server, seen from clients of it. A proxy forwards only through real sockets, so the tests of its
+//! timeouts stop the clock.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use aws_sdk_s3::Client;
-use aws_sdk_s3::config::retry::RetryConfig;
 use aws_sdk_s3::types::{CompletedMultipartUpload, CompletedPart};
 use bytes::Bytes;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt, PutMode, PutOptions, PutPayload};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpListener;
-use tokio::time::timeout;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::advance;
 
 use super::super::{Config, Faults, Limits, Server, Upstream};
-use super::{BUCKET, TestServer, object_store_at, refusal, sdk_at};
+use super::{BUCKET, TestServer, object_store_at, refusal, sdk, sdk_at, stopped_clock, without_retries};
+use crate::proxy::Forwarder;
 
-/// A timeout, so that no test hangs.
-const AT_MOST: Duration = Duration::from_secs(60);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A proxy with these rules before a server, and a client of the proxy that tries nothing twice.
 async fn before(s: &TestServer, rules: Option<&str>) -> (Server, Client) {
     let proxy = proxy(&s.server.endpoint(), rules).await;
     let client = sdk_at(&proxy.endpoint(), s.server.credentials());
-    let once = client.config().to_builder().retry_config(RetryConfig::disabled()).build();
-    (proxy, Client::from_conf(once))
+    (proxy, without_retries(&client))
 }
 
 async fn proxy(upstream: &str, rules: Option<&str>) -> Server {
@@ -31,64 +31,116 @@ async fn proxy(upstream: &str, rules: Option<&str>) -> Server {
     Server::start(Config { faults, ..Config::proxy(upstream.parse().unwrap()) }).await.unwrap()
 }
 
-/// A proxy with a short idle timeout before a store that reads `reads` bytes of each request, answers this, and no more. It closes
-/// no connection.
-async fn before_idle_store(reads: usize, answer: &'static str) -> (Server, Client) {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let upstream: Upstream = format!("http://{}", listener.local_addr().unwrap()).parse().unwrap();
-    tokio::spawn(async move {
-        let mut open = Vec::new();
-        while let Ok((mut connection, _)) = listener.accept().await {
-            let mut request = vec![0; reads];
-            connection.read_exact(&mut request).await.unwrap();
-            connection.write_all(answer.as_bytes()).await.unwrap();
-            open.push(connection);
-        }
+/// A store whose answers the test writes.
+struct MockStore(TcpListener);
+
+impl MockStore {
+    async fn start() -> Self {
+        Self(TcpListener::bind("127.0.0.1:0").await.unwrap())
+    }
+
+    fn upstream(&self) -> Upstream {
+        format!("http://{}", self.0.local_addr().unwrap()).parse().unwrap()
+    }
+
+    fn proxy_config(&self, idle_timeout: Duration) -> Config {
+        Config { limits: Limits { idle_timeout, ..Limits::default() }, ..Config::proxy(self.upstream()) }
+    }
+
+    /// Accepts a connection, and reads its request up to the body.
+    async fn request(&self) -> TcpStream {
+        let (mut connection, _) = self.0.accept().await.unwrap();
+        read_head(&mut connection).await;
+        connection
+    }
+}
+
+async fn read_head(connection: &mut TcpStream) -> String {
+    let mut head = String::new();
+    while !head.ends_with("\r\n\r\n") {
+        head.push(connection.read_u8().await.unwrap().into());
+    }
+    head
+}
+
+#[test]
+fn a_store_that_accepts_and_never_answers_is_a_gateway_timeout() {
+    stopped_clock::run(async {
+        let store = MockStore::start().await;
+        let proxy = TestServer::start(store.proxy_config(IDLE_TIMEOUT)).await;
+        let get = tokio::spawn(proxy.sdk.get_object().bucket(BUCKET).key("key").send());
+        let _open = store.request().await;
+        advance(IDLE_TIMEOUT).await;
+        assert_eq!(refusal(&get.await.unwrap().unwrap_err()), (504, "GatewayTimeout"));
     });
-    let limits = Limits { idle_timeout: Duration::from_millis(300), ..Limits::default() };
-    let proxy = Server::start(Config { limits, ..Config::proxy(upstream) }).await.unwrap();
-    let keys = super::Credentials { access_key: "key".to_owned(), secret_key: "secret".to_owned() };
-    let client = sdk_at(&proxy.endpoint(), &keys);
-    let once = client.config().to_builder().retry_config(RetryConfig::disabled()).build();
-    (proxy, Client::from_conf(once))
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_store_that_accepts_and_never_answers_is_a_gateway_timeout() {
-    let (_proxy, client) = before_idle_store(100, "").await;
-    let get = client.get_object().bucket(BUCKET).key("key").send();
-    let get = timeout(AT_MOST, get).await.expect("an answer").unwrap_err();
-    assert_eq!(refusal(&get), (504, "GatewayTimeout"));
-    // Nor does the proxy wait for ever if the store stops reading a body that is larger than all buffers on the way.
-    let put = client.put_object().bucket(BUCKET).key("key").body(vec![0; 32 << 20].into()).send();
-    let put = timeout(AT_MOST, put).await.expect("an end").unwrap_err();
-    // The client's connection may be reset before the answer is read.
-    assert!(put.raw_response().is_none_or(|answer| answer.status().as_u16() == 504), "{put:?}");
+#[test]
+fn a_store_that_stops_reading_a_body_is_a_gateway_timeout() {
+    stopped_clock::run(async {
+        let store = MockStore::start().await;
+        // The clock moves while the body is under way. Only the store gets a short timeout, so the client can't seem idle.
+        let config = store.proxy_config(Duration::from_secs(365 * 86_400));
+        let forwarder = Arc::new(Forwarder::new(store.upstream(), IDLE_TIMEOUT));
+        let forward: crate::Forward = Arc::new(move |request| {
+            let forwarder = forwarder.clone();
+            Box::pin(async move { Ok(forwarder.forward(request).await) })
+        });
+        let proxy = Server::start_in_front_of(config, Some(forward)).await.unwrap();
+        let client = without_retries(&sdk(&proxy, proxy.credentials()));
+        // The body is larger than all buffers on the way.
+        let put =
+            tokio::spawn(client.put_object().bucket(BUCKET).key("key").body(vec![0; 32 << 20].into()).send());
+        let _open = store.request().await;
+        tokio::spawn(stopped_clock::tick());
+        let put = put.await.unwrap().unwrap_err();
+        // The client's connection may be reset before the answer is read.
+        assert!(put.raw_response().is_none_or(|answer| answer.status().as_u16() == 504), "{put:?}");
+    });
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_answer_that_stops_halfway_ends() {
-    let (_proxy, client) = before_idle_store(100, "HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\nhalf").await;
-    let get = client.get_object().bucket(BUCKET).key("key").send();
-    let got = timeout(AT_MOST, get).await.expect("headers").unwrap();
-    assert!(timeout(AT_MOST, got.body.collect()).await.expect("an end").is_err());
+#[test]
+fn an_answer_that_stops_halfway_ends() {
+    stopped_clock::run(async {
+        let store = MockStore::start().await;
+        let proxy = TestServer::start(store.proxy_config(IDLE_TIMEOUT)).await;
+        let get = tokio::spawn(proxy.sdk.get_object().bucket(BUCKET).key("key").send());
+        let mut request = store.request().await;
+        request.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nx").await.unwrap();
+        let mut body = get.await.unwrap().unwrap().body;
+        assert_eq!(body.next().await.unwrap().unwrap(), "x");
+        advance(IDLE_TIMEOUT).await;
+        assert!(body.collect().await.is_err());
+    });
 }
 
 /// The whole upload takes longer than the idle timeout.
+#[test]
+fn a_slow_upload_that_goes_on_is_no_timeout() {
+    stopped_clock::run(async {
+        let store = MockStore::start().await;
+        let proxy = Server::start(store.proxy_config(IDLE_TIMEOUT)).await.unwrap();
+        let mut client = TcpStream::connect(proxy.address).await.unwrap();
+        client.write_all(b"PUT /bucket/key HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\n").await.unwrap();
+        let mut request = store.request().await;
+        for byte in 0..10 {
+            advance(IDLE_TIMEOUT - Duration::from_millis(1)).await;
+            client.write_u8(byte).await.unwrap();
+            assert_eq!(request.read_u8().await.unwrap(), byte);
+        }
+        request.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").await.unwrap();
+        let answer = read_head(&mut client).await;
+        assert!(answer.starts_with("HTTP/1.1 200 "), "{answer}");
+    });
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_slow_upload_that_goes_on_is_no_timeout() {
+async fn an_upload_comes_whole_through_a_bandwidth_limit() {
     let s = TestServer::in_memory().await;
-    let upstream = s.server.endpoint().parse().unwrap();
-    let rules = "[[rule]]\nmethod = 'PUT'\naction = 'bandwidth'\nbytes_per_second = 1000000";
-    let limits = Limits { idle_timeout: Duration::from_secs(2), ..Limits::default() };
-    let faults = Some(Faults::parse(rules).unwrap());
-    let proxy = Server::start(Config { limits, faults, ..Config::proxy(upstream) });
-    let proxy = proxy.await.unwrap();
-    let client = sdk_at(&proxy.endpoint(), s.server.credentials());
-    let once = client.config().to_builder().retry_config(RetryConfig::disabled()).build();
+    let rules = "[[rule]]\nmethod = 'PUT'\naction = 'bandwidth'\nbytes_per_second = 100_000_000";
+    let (_proxy, client) = before(&s, Some(rules)).await;
     let body = vec![7; 4 << 20];
-    let put = Client::from_conf(once).put_object().bucket(BUCKET).key("key").body(body.clone().into());
-    put.send().await.unwrap();
+    client.put_object().bucket(BUCKET).key("key").body(body.clone().into()).send().await.unwrap();
     assert!(s.get("key").await.unwrap() == body);
 }
 

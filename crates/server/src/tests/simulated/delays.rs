@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
-use tokio::time::{Instant, timeout};
+use s3mq_testkit::elapsed;
+use tokio::time::{sleep, timeout};
 
-use super::super::{Faults, Server};
-use super::{BUCKET, TestServer, config, sdk};
+use super::stopwatch;
+use crate::tests::faults::with_rules;
+use crate::tests::{BUCKET, TestServer};
 
 const ENTRY: &str = "q/_delta_log/00000000000000000000.json";
 const DATA: &str = "q/part-1.parquet";
@@ -19,14 +21,11 @@ const LIST: &str = "method = 'LIST'";
 
 async fn with_delay(kind: &str, delay: Duration) -> TestServer {
     let rule = format!("[[rule]]\n{kind}\naction = 'delay'\ndelay_ms = {}", delay.as_millis());
-    let faults = Some(Faults::parse(&rule).unwrap());
-    let server = Server::start(super::Config { faults, ..config(None) }).await.unwrap();
-    TestServer { sdk: sdk(&server, server.credentials()), server, dir: None }
+    with_rules(&rule).await
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn a_delay_affects_only_matching_requests() {
-    // Nobody waits for ten minutes: a request that ends at all was not delayed.
     let s = with_delay(COMMIT_PUT, Duration::from_secs(600)).await;
     let moment = Duration::from_millis(300);
     assert!(timeout(moment, s.put(ENTRY, "entry")).await.is_err());
@@ -36,18 +35,17 @@ async fn a_delay_affects_only_matching_requests() {
     // The delayed write never took effect, and holds nothing that a read of its key would need.
     assert_eq!(s.get(ENTRY).await, None);
     s.sdk.list_objects_v2().bucket(BUCKET).send().await.unwrap();
+    assert_eq!(elapsed(), moment, "another request was delayed");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn requests_of_every_kind_take_at_least_their_delay() {
+#[s3mq_testkit::test]
+async fn requests_of_every_kind_take_their_delay() {
     let delay = Duration::from_millis(50);
     for kind in [DATA_PUT, COMMIT_PUT, COMMIT_GET, DATA_GET, LIST] {
         let s = with_delay(kind, delay).await;
-        let mut begun = Instant::now();
-        let mut takes = |expected: &str| {
-            let took = begun.elapsed();
-            assert!(kind != expected || took >= delay, "{expected} took {took:?}");
-            begun = Instant::now();
+        let mut lap_ms = stopwatch();
+        let mut takes = |request: &str| {
+            assert_eq!(lap_ms(), if request == kind { delay.as_millis() } else { 0 }, "{request}");
         };
         s.put(DATA, "data").await;
         takes(DATA_PUT);
@@ -64,24 +62,21 @@ async fn requests_of_every_kind_take_at_least_their_delay() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn a_write_takes_effect_after_its_delay_and_a_read_finds_what_was_there_before_it() {
     let (delay, moment) = (Duration::from_millis(800), Duration::from_millis(200));
     let amid_the_delay = async |s: &TestServer| {
-        while s.server.fault_counts()[0].fired == 0 {
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
-        tokio::time::sleep(moment).await;
+        sleep(moment).await;
+        assert_eq!(s.server.fault_counts()[0].fired, 1);
     };
     let s = with_delay("key = 'slow'", delay).await;
-    let begun = Instant::now();
     // The read comes while the write waits.
     let (_, early) = tokio::join!(s.put("slow", "1"), async {
         amid_the_delay(&s).await;
         s.get("slow").await
     });
     assert_eq!(early, None);
-    assert!(begun.elapsed() >= delay + moment);
+    assert_eq!(elapsed(), delay + moment);
     // The write takes effect while the read's answer waits.
     let s = with_delay("key = 'slow'\nmethod = 'GET'", delay).await;
     let (late, _) = tokio::join!(s.get("slow"), async {
