@@ -67,7 +67,7 @@ mod tests {
     use s3mq_server::Server;
     use tokio::time::Instant;
 
-    #[tokio::test(flavor = "multi_thread")]
+    #[s3mq_testkit::test]
     async fn a_change_is_given_up_where_another_took_files_away_and_not_where_one_added_some() {
         let server = Server::start(s3mq_server::Config::in_memory("s3mq")).await.unwrap();
         let keys = server.credentials();

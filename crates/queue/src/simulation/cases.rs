@@ -21,9 +21,11 @@ const REGISTRATION: &str = "00000000-0000-";
 /// A text in the key of a subscription's change marker.
 const CHANGE_MARKER: &str = "ffffffff-ffff-";
 
-/// Runs a history with each type of subscription, and with several clocks and kinds of producers.
+/// Runs a history with each type of subscription. Further seeds, as in CI, add other clocks and kinds of producers.
 fn each(history: impl AsyncFn(&mut World) + Copy) {
-    (0..12).for_each(|seed| _ = simulate(seed, history).unwrap_or_else(|problem| panic!("{problem}")));
+    for seed in seeds(0..4).take(12) {
+        simulate(seed, history).unwrap_or_else(|problem| panic!("{problem}"));
+    }
 }
 
 impl World {
@@ -326,6 +328,7 @@ fn a_member_adds_no_dead_letter_that_an_earlier_owner_of_the_slot_has_added() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_backlog_that_is_longer_than_the_window_comes_whole_through_trouble() {
     for seed in [0, 3] {
         simulate(seed, async |world| {

@@ -7,8 +7,14 @@ use super::*;
 const PATIENCE: Duration = Duration::from_millis(500);
 /// How long a worker waits to open the subscription, as a standby does.
 const OPENING_PATIENCE: Duration = Duration::from_secs(20);
-/// The most requests of a worker that finds nothing to do, whatever has happened before.
+/// The most requests of a worker that finds nothing to do, whatever has happened before, besides [`files_to_open`].
 const IDLE_WORKER: Counts = Counts { puts: 15, gets: 50, lists: 10 };
+
+/// The number of log entries after the newest checkpoint, which delta-rs's kernel reads to open the table.
+fn files_to_open(objects: &s3mq_testkit::bucket::Objects) -> usize {
+    let log = objects.keys().filter(|key| key.starts_with("t/_delta_log/"));
+    log.rev().take_while(|key| !key.contains(".checkpoint.")).count()
+}
 
 impl World {
     /// Starts a consumer that stays.
@@ -37,9 +43,12 @@ impl World {
         };
         self.work().await;
         self.until("the idle worker to end", |world| world.processes.is_empty()).await;
-        let Bucket { ledger, requests, .. } = &mut *self.bucket.lock();
+        let Bucket { objects, ledger, requests, .. } = &mut *self.bucket.lock();
         ledger.require(missing.is_empty(), || format!("a worker leaves {missing:?}"));
-        let (mut sent, most) = (Counts::default(), IDLE_WORKER);
+        let mut sent = Counts::default();
+        // A worker of a shared subscription opens the table twice.
+        let openings = if matches!(self.subscription_type, Shared | KeyShared) { 2 } else { 1 };
+        let most = Counts { gets: IDLE_WORKER.gets + openings * files_to_open(objects), ..IDLE_WORKER };
         sent.add(&requests[before..]);
         let is_cheap = sent.puts <= most.puts && sent.gets <= most.gets && sent.lists <= most.lists;
         // Without dead letters, the refused messages are work for each worker.

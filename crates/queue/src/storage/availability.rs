@@ -343,8 +343,8 @@ mod tests {
         assert_eq!(StoreStalls::threshold(seconds(60)), WARN_AFTER);
     }
 
-    #[test]
-    fn time_without_answers_does_not_count_up_to_a_limit() {
+    #[s3mq_testkit::test]
+    async fn time_without_answers_does_not_count_up_to_a_limit() {
         let availability = Availability::default();
         let clock = |max_left_out| AvailableTime {
             availability: &availability,

@@ -344,7 +344,7 @@ mod tests {
         [Some(key.to_owned()), Some(key.to_owned())]
     }
 
-    #[tokio::test]
+    #[s3mq_testkit::test]
     async fn no_request_waits_for_a_renewal_while_the_old_keys_are_good() {
         for (answer, then) in [(Some("new"), "new"), (None, "old")] {
             let (keys, give) = aged(290).await;
@@ -359,7 +359,7 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[s3mq_testkit::test]
     async fn at_their_end_requests_wait_and_fail_only_with_expired_keys() {
         let (keys, give) = aged(5).await;
         assert_eq!(at_once(&keys), [None, None]);
@@ -371,14 +371,14 @@ mod tests {
         assert!(keys.current().await.unwrap_err().to_string().contains("none today"));
     }
 
-    #[tokio::test(start_paused = true)]
+    #[s3mq_testkit::test]
     async fn a_renewal_that_hangs_is_given_up() {
         let (keys, _silent) = aged(0).await;
         let failed = tokio::time::timeout(2 * HOUR, keys.current()).await.unwrap();
         assert!(failed.unwrap_err().to_string().contains("did not answer in 3600s"));
     }
 
-    #[tokio::test(start_paused = true)]
+    #[s3mq_testkit::test]
     async fn a_login_waits_outside_the_timeout_and_ends_its_renewal_after_it() {
         let (cache, timeout) = (tempfile::tempdir().unwrap(), Duration::from_secs(5));
         let (mut keys, give) = aged(0).await;
@@ -411,7 +411,7 @@ mod tests {
     }
 
     /// A panic would print the whole value.
-    #[tokio::test]
+    #[s3mq_testkit::test]
     async fn neither_a_secret_nor_a_token_is_shown() {
         let (secret, token) = ("a-very-secret-key", "a-very-secret-token");
         let config = Config::of_server("http://127.0.0.1:1", "s3mq", "key", secret).unwrap();

@@ -170,7 +170,7 @@ mod tests {
     use crate::table::access::Access;
     use s3mq_server::Server;
 
-    #[tokio::test(flavor = "multi_thread")]
+    #[s3mq_testkit::test]
     async fn what_is_created_may_be_written_to_and_is_created_once() {
         let server = Server::start(s3mq_server::Config::in_memory("s3mq")).await.unwrap();
         let keys = server.credentials();

@@ -102,7 +102,7 @@ mod tests {
     use crate::produce::producer::{Producer, ProducerOptions};
     use crate::storage::{Config, Store};
 
-    #[tokio::test(flavor = "multi_thread")]
+    #[s3mq_testkit::test]
     async fn a_listing_in_parts_has_each_object_once() {
         let server = Server::start(s3mq_server::Config::in_memory("s3mq")).await.unwrap();
         let keys = server.credentials();

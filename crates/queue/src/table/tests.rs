@@ -5,7 +5,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use object_store::path::Path;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpListener;
 use uuid::Uuid;
 
 use super::{create, open};
@@ -14,15 +13,15 @@ use crate::log::lake::Lake;
 use crate::log::requests::Written;
 use crate::storage::{Config, Store};
 
-/// A stall timeout that no busy machine reaches.
+/// A stall timeout that no test reaches.
 const PATIENT: Duration = Duration::from_secs(20);
 
 /// A table on a store that gives this answer to a request line, and then closes the connection.
 async fn lake(stall_timeout: Duration, answer: fn(&str) -> &'static str) -> Lake {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let endpoint = format!("http://{}", listener.local_addr().unwrap());
+    let (address, mut connections) = s3mq_testkit::listen();
+    let endpoint = format!("http://{address}");
     tokio::spawn(async move {
-        while let Ok((mut connection, _)) = listener.accept().await {
+        while let Some(mut connection) = connections.recv().await {
             tokio::spawn(async move {
                 let mut request = [0; 4096];
                 let read = connection.read(&mut request).await.unwrap_or(0);
@@ -59,7 +58,7 @@ async fn errors(lake: &Lake) -> Vec<(&'static str, CoreError)> {
     ]
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn what_is_retryable_is_asked_until_the_stall_timeout() {
     let answers = [|_: &str| "", |_: &str| "503 Slow Down", |_: &str| "500 Oops", |_: &str| "429 Too Many"];
     for answer in answers {
@@ -75,7 +74,7 @@ async fn what_is_retryable_is_asked_until_the_stall_timeout() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn what_is_not_retryable_ends_at_once() {
     for answer in [|_: &str| "403 Forbidden", |_: &str| "400 Bad Request", |_: &str| "301 Elsewhere"] {
         let lake = lake(PATIENT, answer).await;
@@ -95,7 +94,7 @@ async fn what_is_not_retryable_ends_at_once() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn one_request_that_fails_while_others_are_answered_ends_with_its_own_timeout() {
     let lake = lake(PATIENT, |line| if line.contains("part") { "500 Oops" } else { "404 Not Found" }).await;
     let others = tokio::spawn({

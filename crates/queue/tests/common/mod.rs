@@ -2,7 +2,11 @@
 //! `#[ignore]`d, and fails if it is run without.
 #![allow(dead_code, unreachable_pub, clippy::unwrap_used, clippy::expect_used, missing_docs)]
 
+pub mod deletion_vectors;
+pub mod foreign;
 pub mod python;
+pub mod retention;
+pub mod rows;
 pub mod streams;
 
 use s3mq_queue::storage::{Backend, Config, Overrides, Store};
@@ -22,7 +26,7 @@ pub struct TestStore {
 }
 
 impl TestStore {
-    /// The embedded server, in memory.
+    /// The embedded server, in memory. In a simulated world, it has no socket.
     pub async fn embedded() -> Self {
         Self::of(s3mq_server::Config::in_memory("s3mq")).await
     }
@@ -71,11 +75,22 @@ pub fn fresh_path(name: &str) -> String {
     format!("tests/{name}-{}", Uuid::new_v4())
 }
 
-/// Writes each of these tests twice: `embedded::…`, and `minio::…`, which is ignored. Each is an
-/// `async fn(&TestStore)` of the file. A test that needs more than a store has `#[ignore = "needs …"]` before
-/// its name.
+/// Writes each of these tests twice: `embedded::…` on a real server, and `minio::…`, which is ignored. If the list begins
+/// with `simulated:`, the first variant is `simulated::…` and runs in the simulated world.
+///
+/// Each test is an `async fn(&TestStore)` of the file. A test that needs more than a store has `#[ignore = "needs …"]`
+/// before its name.
 #[macro_export]
 macro_rules! on_every_store {
+    (simulated: $($test:ident),+ $(,)?) => {
+        mod simulated {
+            $(#[s3mq_testkit::test]
+            async fn $test() {
+                super::$test(&super::TestStore::embedded().await).await
+            })+
+        }
+        on_every_store!(@minio $($test),+);
+    };
     ($($(#[$ignore:meta])? $test:ident),+ $(,)?) => {
         mod embedded {
             $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -84,6 +99,9 @@ macro_rules! on_every_store {
                 super::$test(&super::TestStore::embedded().await).await
             })+
         }
+        on_every_store!(@minio $($test),+);
+    };
+    (@minio $($test:ident),+) => {
         mod minio {
             $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
             #[ignore = "needs MinIO"]

@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 use crate::common::TestStore;
 use crate::common::streams::*;
 
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn redeliveries_and_dead_letters_go_on_although_every_wait_is_cancelled() {
     let store = &TestStore::embedded().await;
     let lake = lake(store, "impatient");

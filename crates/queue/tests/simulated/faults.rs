@@ -3,6 +3,7 @@
 
 mod catch_up;
 mod discovery;
+mod proxy;
 mod reads;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -172,7 +173,7 @@ fn commits(action: &str) -> String {
 
 macro_rules! exactly_once {
     ($($name:ident: $rules:expr,)+) => {
-        $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+        $(#[s3mq_testkit::test]
         async fn $name() {
             for producers in [1, 2] {
                 exactly_once(&$rules, producers, 12, None).await;
@@ -218,7 +219,7 @@ exactly_once!(
          [[rule]]\nprobability = 0.1\naction = \"reset\"",
 );
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn eight_producers_whose_answers_get_lost_commit_everything_once() {
     let rules = [
         commits("probability = 0.15\naction = \"apply-then-reset\""),
@@ -269,7 +270,7 @@ fn gave_up(error: &QueueError) -> bool {
     )
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn a_producer_that_gives_up_has_told_the_truth() {
     let from_the_sixth_on: Vec<_> = (6..400).collect();
     let rule = |action: &str| commits(&format!("nth = {from_the_sixth_on:?}\n{action}"));
@@ -300,21 +301,13 @@ async fn a_producer_that_gives_up_has_told_the_truth() {
 
 /// The same table through a proxy with these rules, and with short timeouts.
 async fn behind(lake: &Lake, rules: &str) -> (Server, Lake) {
-    let config = lake.store().config();
-    let upstream = config.endpoint.as_ref().unwrap().as_str().parse().unwrap();
-    let faults = Some(Faults::parse(rules).unwrap());
-    let proxy = Server::start(s3mq_server::Config { faults, ..s3mq_server::Config::proxy(upstream) });
-    let proxy = proxy.await.unwrap();
     let [two, five] = [2, 5].map(Duration::from_secs);
-    let endpoint = Some(proxy.endpoint().parse().unwrap());
-    let config = Config { endpoint, ..config.with_timeouts(two, five, two) };
-    let store = Store::connect(config).await.unwrap();
-    (proxy, Lake::new(&store, prefix(lake).parse().unwrap()).unwrap())
+    proxy::through(lake, lake.store().config().with_timeouts(two, five, two), rules).await
 }
 
 /// By the time the producer checks a version that the store refused, another producer has committed that
 /// version.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn a_producer_that_is_refused_while_others_commit_soon_says_so() {
     for (status, code) in [(400, "InvalidRequest"), (403, "AccessDenied")] {
         let store = TestStore::embedded().await;
@@ -350,7 +343,7 @@ async fn six_batches_retried_for(rules: &str, retry_timeout: Duration) -> Faulty
     faulty
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn an_entry_that_can_never_be_read_ends_the_queue_with_what_is_lost() {
     let rules = "[[rule]]\nmethod = \"GET\"\nkey = \"*/_delta_log/00000000000000000003.json\"\naction = \"status\"\nstatus = 500";
     let faulty = Faulty::new(rules, Duration::from_secs(1)).await;
@@ -374,7 +367,7 @@ async fn an_entry_that_can_never_be_read_ends_the_queue_with_what_is_lost() {
     assert!(is_stalled || error.to_string().contains("version 3"), "{error}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn nothing_comes_after_a_file_that_the_store_does_not_give() {
     // The files' names are random; the third that is asked for, and every attempt at it, fails.
     let third_and_later: Vec<_> = (3..200).collect();
@@ -401,7 +394,7 @@ async fn nothing_comes_after_a_file_that_the_store_does_not_give() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn transactions_whose_answers_are_lost_are_committed_once() {
     let rules = r#"
         [[rule]]
@@ -431,7 +424,7 @@ async fn transactions_whose_answers_are_lost_are_committed_once() {
     assert_eq!(numbers, (0..40).collect::<Vec<_>>());
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn every_call_after_a_producers_failure_returns_it() {
     let rules = "[[rule]]\nmethod = 'PUT'\nkey = '*.parquet'\naction = 'status'\nstatus = 403";
     let faulty = Faulty::new(rules, DEADLINE).await;

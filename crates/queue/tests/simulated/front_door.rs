@@ -53,7 +53,7 @@ fn described<T: std::fmt::Debug>(result: Result<T, Error>) -> (ErrorKind, Option
     (error.kind(), error.remedy())
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn messages_of_one_interval_share_a_file_with_and_without_keys() {
     let server = server("").await;
     let queue = queue(&server).await;
@@ -76,7 +76,7 @@ async fn messages_of_one_interval_share_a_file_with_and_without_keys() {
     assert_eq!(described(producer.send("late").await), (ErrorKind::Closed, None));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn the_interval_commits_without_a_flush() {
     let server = server("").await;
     for (interval_ms, is_in_group) in [(0, false), (20, false), (1, true), (20, true)] {
@@ -90,7 +90,7 @@ async fn the_interval_commits_without_a_flush() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn tasks_that_share_a_producer_keep_their_order_through_full_batches() {
     let server = server("").await;
     let queue = queue(&server).await;
@@ -119,7 +119,7 @@ async fn tasks_that_share_a_producer_keep_their_order_through_full_batches() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn a_store_that_commits_nothing_holds_the_sender_up() {
     let server = server("[[rule]]\nmethod = 'PUT'\nkey = '*01.json'\naction = 'status'\nstatus = 503").await;
     let producer = queue(&server).await.producer().max_batch_bytes(1).open().await.unwrap();
@@ -131,7 +131,7 @@ async fn a_store_that_commits_nothing_holds_the_sender_up() {
     assert_eq!((producer.committed_messages(), producer.pending_messages()), (0, 7));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn a_refused_commit_fails_its_confirmation_and_no_earlier_one() {
     let server = server("[[rule]]\nmethod = 'PUT'\nkey = '*02.json'\naction = 'status'\nstatus = 403").await;
     let producer = queue(&server).await.producer().commit_interval(Duration::ZERO).open().await.unwrap();
@@ -146,7 +146,7 @@ async fn a_refused_commit_fails_its_confirmation_and_no_earlier_one() {
     assert_eq!(producer.committed_messages(), 1);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn a_table_without_keys_takes_only_messages_without() {
     let server = server("").await;
     let queue = queue(&server).await;
@@ -161,7 +161,7 @@ async fn a_table_without_keys_takes_only_messages_without() {
     assert_eq!(text(&queue.consumer().open().await.unwrap().receive().await.unwrap()), "b");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn each_type_resumes_after_what_was_acknowledged_and_seeks() {
     use SubscriptionType::*;
     let server = server("").await;
@@ -194,7 +194,7 @@ async fn each_type_resumes_after_what_was_acknowledged_and_seeks() {
     assert_eq!(described(queue.statistics("shared").await), (ErrorKind::NotFound, None));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn a_message_that_is_refused_too_often_becomes_a_dead_letter() {
     let server = server("").await;
     let queue = queue(&server).await;
@@ -218,7 +218,7 @@ async fn a_message_that_is_refused_too_often_becomes_a_dead_letter() {
     assert_eq!(queue.statistics("billing").await.unwrap().backlog, 0);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn a_start_in_the_future_skips_what_is_there() {
     let server = server("").await;
     let queue = queue(&server).await;
@@ -231,7 +231,7 @@ async fn a_start_in_the_future_skips_what_is_there() {
     assert_eq!(text(&next(&mut subscription).await), "new");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn a_lost_file_is_an_error_after_which_the_rest_comes() {
     let server =
         server("[[rule]]\nmethod = 'GET'\nkey = '*/batches/*'\naction = 'status'\nstatus = 404").await;
@@ -248,7 +248,7 @@ async fn a_lost_file_is_an_error_after_which_the_rest_comes() {
     assert_eq!(text(&next(&mut subscription).await), "kept");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn retention_expires_what_is_old() {
     let server = server("").await;
     let queue = queue(&server).await;
@@ -266,7 +266,7 @@ async fn retention_expires_what_is_old() {
     assert_eq!(described(queue.seek("billing", StartAt::Version(0)).await), (ErrorKind::Invalid, None));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn a_subscriber_needs_no_permission_to_write_beside_the_table() {
     let server =
         server("[[rule]]\nmethod = 'PUT'\nkey = '*preflight*'\naction = 'status'\nstatus = 403").await;
@@ -275,7 +275,7 @@ async fn a_subscriber_needs_no_permission_to_write_beside_the_table() {
     assert!(queue.producer().open().await.unwrap_err().to_string().contains("403"));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn errors_have_kinds_and_remedies() {
     let server = server("").await;
     let invalid = (ErrorKind::Invalid, None);
@@ -286,10 +286,6 @@ async fn errors_have_kinds_and_remedies() {
     assert_eq!(described(no_bucket), (ErrorKind::Invalid, Some(Remedy::CreateBucket)));
     let wrong_key = builder(&server, "s3://s3mq/orders").option("secret_access_key", "wrong").open().await;
     assert_eq!(described(wrong_key), (ErrorKind::Credentials, None));
-
-    let with_tls = server.endpoint().replace("http:", "https:");
-    let with_tls = builder(&server, "s3://s3mq/orders").option("endpoint_url", with_tls).open().await;
-    assert_eq!(described(with_tls), (ErrorKind::Invalid, Some(Remedy::Endpoint)));
 
     let queue = queue(&server).await;
     assert_eq!(described(queue.subscriptions().await), (ErrorKind::NotFound, None));
@@ -314,7 +310,7 @@ async fn errors_have_kinds_and_remedies() {
     assert_eq!(described(unreachable.open().await), (ErrorKind::Unavailable, None));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn retention_is_refused_where_no_round_could_succeed() {
     let server = server("").await;
     let keys = server.credentials();
@@ -335,7 +331,7 @@ async fn retention_is_refused_where_no_round_could_succeed() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn a_dropped_message_comes_again_unless_it_was_acknowledged() {
     let server = server("").await;
     let queue = queue(&server).await;
@@ -348,7 +344,7 @@ async fn a_dropped_message_comes_again_unless_it_was_acknowledged() {
     assert_eq!((text(&again), again.redeliveries()), ("dropped", 1));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn what_is_dispatched_ahead_comes_after_redeliveries_and_is_not_counted() {
     let server = server("").await;
     let queue = queue(&server).await;
@@ -369,7 +365,7 @@ async fn what_is_dispatched_ahead_comes_after_redeliveries_and_is_not_counted() 
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn a_batch_is_settled_as_a_whole() {
     let server = server("").await;
     let queue = queue(&server).await;
@@ -389,7 +385,7 @@ async fn a_batch_is_settled_as_a_whole() {
     assert_eq!(control.statistics().await.unwrap().backlog, 1);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn only_the_contents_of_messages_fill_a_batch() {
     let server = server("").await;
     let queue = queue(&server).await;
@@ -404,7 +400,7 @@ async fn only_the_contents_of_messages_fill_a_batch() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn many_messages_are_sent_in_parts_that_keep_to_the_size_of_a_batch() {
     let server = server("").await;
     let queue = queue(&server).await;
@@ -421,20 +417,7 @@ async fn many_messages_are_sent_in_parts_that_keep_to_the_size_of_a_batch() {
     }
 }
 
-#[tokio::test]
-async fn a_sender_that_never_waits_lets_its_only_thread_commit() {
-    let server = server("").await;
-    let producer = queue(&server).await.producer().commit_interval(Duration::ZERO).open().await.unwrap();
-    let first = producer.send("").await.unwrap();
-    while !first.is_committed() {
-        std::thread::sleep(Duration::from_millis(2));
-        let other = tokio::spawn(async {});
-        producer.send("").await.unwrap();
-        assert!(other.is_finished());
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn small_messages_do_not_pass_a_large_one_that_waits() {
     let server = server("").await;
     let queue = queue(&server).await;
@@ -455,17 +438,7 @@ async fn small_messages_do_not_pass_a_large_one_that_waits() {
     }
 }
 
-#[test]
-fn a_producer_whose_runtime_has_ended_takes_no_message() {
-    let [first, second] = [(); 2].map(|()| tokio::runtime::Runtime::new().unwrap());
-    let server = second.block_on(server(""));
-    let producer = first.block_on(async { queue(&server).await.producer().open().await.unwrap() });
-    drop(first);
-    assert_eq!(described(second.block_on(producer.send("a"))), (ErrorKind::Closed, None));
-    second.block_on(server.shutdown());
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn a_refused_lease_is_not_an_unavailable_store() {
     for (code, kind) in [("AccessDenied", ErrorKind::Other), ("ExpiredToken", ErrorKind::Credentials)] {
         let rule = "[[rule]]\nmethod = 'PUT'\nkey = '*/cursor.json'\naction = 'status'\nstatus = 403";

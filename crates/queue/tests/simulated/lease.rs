@@ -1,4 +1,4 @@
-//! Leases, on the embedded server and on SeaweedFS.
+//! Leases, on the embedded server and on MinIO.
 
 use std::time::Duration;
 
@@ -12,6 +12,7 @@ use s3mq_queue::{Lease, LeaseError};
 use s3mq_server::{Faults, Server};
 
 on_every_store!(
+    simulated:
     each_holder_has_a_higher_generation,
     a_lease_that_is_renewed_is_left_to_its_holder,
     a_lease_that_nobody_renews_is_taken_over_when_it_has_ended,
@@ -20,7 +21,7 @@ on_every_store!(
     what_is_no_lease_is_left_alone,
 );
 
-/// The durations of a lease that ends within a test, and of a lease that is renewed in time on any machine.
+/// The durations of a lease that ends within a test, and of a lease that is renewed in time on MinIO too.
 const SHORT: Duration = Duration::from_millis(900);
 const LONG: Duration = Duration::from_secs(6);
 
@@ -105,7 +106,7 @@ async fn behind(rules: &str) -> (Server, Store) {
 }
 
 /// A holder that can't renew its lease stops believing in it by itself.
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn a_lease_that_can_not_be_renewed_ends_for_its_holder() {
     let later: Vec<_> = (2..500).collect();
     let rule = format!("[[rule]]\nmethod = 'PUT'\nnth = {later:?}\naction = 'status'\nstatus = 503");
@@ -119,7 +120,7 @@ async fn a_lease_that_can_not_be_renewed_ends_for_its_holder() {
 }
 
 /// Ceph's gateway of some versions refuses each If-Match.
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn a_store_that_refuses_each_condition_is_named() {
     let later: Vec<_> = (2..500).collect();
     let rule = format!("[[rule]]\nmethod = 'PUT'\nnth = {later:?}\naction = 'status'\nstatus = 412");

@@ -1,4 +1,4 @@
-//! The queue through its public interface.
+//! The queue through its public interface, in the simulated world. The ignored variants of some tests run on MinIO.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 #[macro_use]
@@ -10,7 +10,9 @@ mod front_door;
 mod layers;
 mod lease;
 mod queue;
+mod reading;
 mod released_errors;
 mod retention;
+mod rows;
 mod subscription;
 mod transactions;

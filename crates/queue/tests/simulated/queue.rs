@@ -18,6 +18,7 @@ use s3mq_queue::{
 use tokio::sync::mpsc;
 
 on_every_store!(
+    simulated:
     messages_come_as_they_were_sent,
     an_append_that_is_cancelled_leaves_no_gap,
     a_consumer_may_start_before_the_table_exists,

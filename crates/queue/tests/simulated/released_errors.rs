@@ -18,7 +18,7 @@ async fn lake() -> (Server, Lake) {
     (server, Lake::new(&store, "t".parse().unwrap()).unwrap())
 }
 
-#[tokio::test]
+#[s3mq_testkit::test]
 async fn a_missing_column_keeps_from_writing_to_the_table() {
     let (_server, lake) = lake().await;
     Producer::open(&lake, ProducerOptions::default()).await.unwrap().finish().await.unwrap();
@@ -37,7 +37,7 @@ async fn a_missing_column_keeps_from_writing_to_the_table() {
     }
 }
 
-#[tokio::test]
+#[s3mq_testkit::test]
 async fn a_lock_that_cannot_be_taken_is_an_error_of_the_store() {
     let (_server, lake) = lake().await;
     let key = object_store::path::Path::from("t/.s3mq-bench.lock");
@@ -53,7 +53,7 @@ async fn a_lock_that_cannot_be_taken_is_an_error_of_the_store() {
     assert_eq!(refusal().await, Some(Obstacle::LockUnusable));
 }
 
-#[tokio::test]
+#[s3mq_testkit::test]
 async fn a_lease_that_the_front_door_refuses_is_accepted() {
     let ((_server, lake), lease) = (lake().await, Duration::from_millis(1));
     let options = SubscriptionOptions { lease, ..SubscriptionOptions::default() };

@@ -22,6 +22,7 @@ use s3mq_queue::{
 use tokio::time::timeout;
 
 on_every_store!(
+    simulated:
     what_is_acknowledged_does_not_come_again,
     every_second_message_of_many_comes_again,
     a_quiet_table_leaves_nothing_to_acknowledge,
@@ -52,7 +53,7 @@ on_every_store!(
     a_subscription_can_be_moved_and_deleted,
 );
 
-/// The durations of a lease that ends within a test, and of a lease that is renewed in time on any machine.
+/// The durations of a lease that ends within a test, and of a lease that is renewed in time on MinIO too.
 const SHORT: Duration = Duration::from_millis(900);
 const LONG: Duration = Duration::from_secs(4);
 
@@ -820,7 +821,7 @@ async fn a_member_that_crashes_leaves_its_messages_to_others(store: &TestStore) 
 }
 
 /// Whoever overwrites another's cursor would lose acknowledgements.
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn a_store_that_does_not_keep_to_conditions_is_refused() {
     for action in ["ignore-condition", "status"] {
         let status = if action == "status" {

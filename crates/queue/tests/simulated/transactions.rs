@@ -7,6 +7,7 @@ use s3mq_queue::{
 };
 
 on_every_store!(
+    simulated:
     numbers_are_found_by_whoever_comes_after,
     of_two_with_one_application_the_second_is_refused,
     applications_dont_get_in_each_others_way,

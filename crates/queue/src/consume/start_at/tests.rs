@@ -38,7 +38,7 @@ fn each_second(versions: std::ops::Range<u64>) -> impl Iterator<Item = (u64, Opt
     versions.map(|version| (version, Some(LONG_AGO_MS + 1_000 * version as i64)))
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn a_time_is_found_with_few_requests() {
     let (_server, lake) = log(each_second(7..2_000)).await;
     for (after_ms, version) in [(7_001, 8), (1_234_000, 1_234), (1_234_001, 1_235), (9_000_000, 2_000)] {
@@ -59,7 +59,7 @@ async fn a_time_is_found_with_few_requests() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn a_writer_whose_clock_is_fast_loses_no_message() {
     let fast = |(version, ms): (u64, Option<i64>)| {
         (version, ms.map(|ms| ms + i64::from(version % 50 == 3) * 300_000))
@@ -68,7 +68,7 @@ async fn a_writer_whose_clock_is_fast_loses_no_message() {
     assert_eq!(start(&lake, at(LONG_AGO_MS + 500_000)).await, Start::Version(203));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn a_slow_clock_or_none_is_replaced_by_the_stores() {
     let slow_ms = s3mq_clock::wall_us() / 1_000 - 300_000;
     for ms in [Some(slow_ms), None] {
@@ -90,7 +90,7 @@ fn an_entry_counts_from_no_earlier_than_the_store_received_it() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn a_gap_that_may_hide_messages_is_not_passed_over() {
     let (_server, lake) = log(each_second(0..40).filter(|(version, _)| ![20, 21].contains(version))).await;
     assert_eq!(start(&lake, at(LONG_AGO_MS + 20_500)).await, Start::Version(20));

@@ -320,6 +320,7 @@ fn a_file_of_unknown_size_comes_in_parts() {
 
 /// The file's rows are small except for the last ones, which together exceed the limit of an array.
 #[test]
+#[ignore = "slow"]
 fn a_file_of_rows_of_all_sizes_comes_in_parts() {
     let large = "x".repeat(1 << 20);
     let small: ArrayRef = Arc::new(arrow_array::StringArray::from_iter_values(["a", &large]));

@@ -209,7 +209,7 @@ mod tests {
     use super::*;
 
     /// SeaweedFS lists an empty object where the producer was killed while it sent the file.
-    #[tokio::test]
+    #[s3mq_testkit::test]
     async fn a_file_that_is_not_whole_is_left_out_and_one_with_two_names_is_taken_once() {
         let mut gatherer = group(&[], &[]).await.gatherer;
         let mut note = |stamp_us, size| {

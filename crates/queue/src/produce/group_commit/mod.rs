@@ -396,7 +396,7 @@ mod tests {
         Entry { adds: origins.iter().map(add).collect(), ..Entry::default() }
     }
 
-    #[tokio::test]
+    #[s3mq_testkit::test]
     async fn each_stream_is_committed_without_a_gap() {
         let others = [origin(2, 0), origin(2, 10), origin(3, 20), origin(4, 0), origin(4, 20)];
         let mut group = group(&[origin(1, 0)], &others).await;
@@ -407,7 +407,7 @@ mod tests {
         assert_eq!(group.leader, None);
     }
 
-    #[tokio::test]
+    #[s3mq_testkit::test]
     async fn versions_that_were_cleaned_away_have_no_file_that_is_younger() {
         let mut group = group(&[origin(1, 0)], &[origin(2, 0)]).await;
         group.own[0].stamps.sealed_us = group.anchor.now_us();
@@ -419,7 +419,7 @@ mod tests {
         assert!(matches!(group.skipped(30), Err(NotCommitted::Failed(error)) if error.is_of_a_commit()));
     }
 
-    #[tokio::test]
+    #[s3mq_testkit::test]
     async fn who_finds_its_file_committed_follows() {
         let mut group = group(&[origin(1, 0), origin(1, 10)], &[]).await;
         group.passed(8, &entry(&[origin(1, 0)])).unwrap();

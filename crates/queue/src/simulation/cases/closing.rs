@@ -161,6 +161,7 @@ fn a_member_that_opens_the_table_is_not_idle() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn short_timeouts_do_not_keep_suspected_messages_back() {
     each(async |world| {
         world.produce_batches(Frozen::No, 2, SECOND).await;

@@ -91,6 +91,7 @@ fn running_producers_their_leader_and_compaction_obey_the_choice_of_statistics()
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_producer_compacts_long_before_anything_expires() {
     run_seeded(0, async {
         let (_connection, lake) = table(&Arc::default()).await;

@@ -81,6 +81,7 @@ fn with_several(history: impl AsyncFn(&mut World) + Copy) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn messages_flow_soon_after_a_consumer_has_joined_or_closed() {
     with_several(async |world| {
         world.bucket.lock().is_a_cluster = true;

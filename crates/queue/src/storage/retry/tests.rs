@@ -1,7 +1,6 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpListener;
 
 use super::*;
 use crate::storage::{Config, Store};
@@ -9,12 +8,12 @@ use crate::storage::{Config, Store};
 /// A store that gives each request the next of these answers, and then the last one for ever. Also returns the count of
 /// answers given.
 async fn answering(answers: Vec<(&'static str, &'static str)>) -> (Store, Arc<AtomicUsize>) {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let endpoint = format!("http://{}", listener.local_addr().unwrap());
+    let (address, mut connections) = s3mq_testkit::listen();
+    let endpoint = format!("http://{address}");
     let given = Arc::new(AtomicUsize::new(0));
     let count = given.clone();
     tokio::spawn(async move {
-        while let Ok((mut connection, _)) = listener.accept().await {
+        while let Some(mut connection) = connections.recv().await {
             let mut request = [0; 8192];
             let _ = connection.read(&mut request).await;
             let (status, body) = answers[count.fetch_add(1, Ordering::Relaxed).min(answers.len() - 1)];
@@ -42,7 +41,7 @@ async fn delete(store: Store) -> Result<Vec<Path>> {
     store.objects().delete_stream(keys).try_collect().await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn a_key_that_may_not_be_deleted_is_not_asked_for_again_and_one_that_is_refused_for_now_is() {
     let (store, given) = answering(vec![("200 OK", DENIED)]).await;
     let error = delete(store).await.unwrap_err();
@@ -55,7 +54,7 @@ async fn a_key_that_may_not_be_deleted_is_not_asked_for_again_and_one_that_is_re
 }
 
 /// A permanent error is reported before any temporary error, and an absent key counts as deleted.
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn of_many_keys_the_error_that_stays_counts_and_an_absent_key_is_none() {
     let error = |key: &str, code: &str| {
         format!("<Error><Key>{key}</Key><Code>{code}</Code><Message>said</Message></Error>")
@@ -77,7 +76,7 @@ async fn of_many_keys_the_error_that_stays_counts_and_an_absent_key_is_none() {
     assert_eq!(given.load(Ordering::Relaxed), 2);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn a_code_that_means_not_now_is_retried_whatever_its_status() {
     use object_store::ObjectStoreExt;
     let answers = || {
@@ -102,7 +101,7 @@ async fn a_code_that_means_not_now_is_retried_whatever_its_status() {
 }
 
 /// The error says what was asked, how often and for how long, and how it ended.
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn a_request_that_failed_for_good_tells_its_attempts() {
     let (store, given) = answering(vec![
         ("503 Slow Down", ""),
@@ -127,7 +126,7 @@ const LISTED: (&str, &str) = (
      </Contents></ListBucketResult>",
 );
 
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn a_404_without_the_stores_code_needs_another_request() {
     let (get, head) = (GetOptions::default, || GetOptions { head: true, ..GetOptions::default() });
     // The answers, all of which are needed, and whether the object is found.
@@ -149,7 +148,7 @@ async fn a_404_without_the_stores_code_needs_another_request() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn a_gateways_404_is_retried_but_not_for_long_at_the_start() {
     let (store, _) = answering(vec![GATEWAY]).await;
     let error = store.objects().get_opts(&Path::from("a"), GetOptions::default()).await.unwrap_err();

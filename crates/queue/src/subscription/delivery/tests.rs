@@ -135,8 +135,8 @@ fn a_crash_makes_only_messages_of_its_slots_suspected() {
     assert!(!schedule.is_suspected(&of_others) && !schedule.is_suspected(&later));
 }
 
-#[test]
-fn a_handler_that_hangs_does_not_keep_a_slot_from_its_next_owner() {
+#[s3mq_testkit::test]
+async fn a_handler_that_hangs_does_not_keep_a_slot_from_its_next_owner() {
     let timeout = Duration::from_millis(5);
     let mut schedule = with_ack_timeout(Some(timeout));
     let all = messages(1, &[3]);
@@ -145,7 +145,7 @@ fn a_handler_that_hangs_does_not_keep_a_slot_from_its_next_owner() {
     deliver(&mut schedule, &mut queue, 1).unwrap();
     schedule.follow(&assignment(ME, 1, Some(OTHER)), ME);
     assert_eq!(owners(&schedule, &[3]), [Some(ME)]);
-    std::thread::sleep(timeout);
+    tokio::time::sleep(timeout).await;
     // The other member has left meanwhile.
     schedule.follow(&assignment(ME, 1, None), ME);
     assert_eq!(owners(&schedule, &[3]), [None]);

@@ -36,7 +36,7 @@ async fn versions(lake: &Lake) -> Vec<u64> {
     lake.list_versions(None, usize::MAX).await.unwrap()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn a_committer_far_behind_catches_up_at_once() {
     let (_server, lake) = table().await;
     let mut other = Committer::after(lake.clone(), 1, Instant::now());
@@ -49,7 +49,7 @@ async fn a_committer_far_behind_catches_up_at_once() {
     assert_eq!((committed.version, committed.retries, committed.conflicts), (62, 1, 1));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn a_commit_whose_answer_was_lost_is_recognised_as_ours() {
     let (_server, lake) = table().await;
     let (commit_id, bytes) = entry();
@@ -60,7 +60,7 @@ async fn a_commit_whose_answer_was_lost_is_recognised_as_ours() {
     assert_eq!(versions(&lake).await, [0, 1, 2]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn versions_of_others_are_passed_without_a_gap() {
     let (_server, lake) = table().await;
     for version in 2..5 {
@@ -78,7 +78,7 @@ async fn versions_of_others_are_passed_without_a_gap() {
 
 /// The PUT is applied but answered "exists", and the entry can't be read at first. The version may be ours, whatever a
 /// listing shows.
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn a_version_that_cannot_be_read_is_not_passed_over() {
     let mut config = s3mq_server::Config::in_memory("s3mq");
     // The fourth GET of version 1 fails. Its producer reads it once before, and the first look at the tip reads it twice.
@@ -112,7 +112,7 @@ async fn a_version_that_cannot_be_read_is_not_passed_over() {
 }
 
 /// What others commit is known before the PUT, so that no PUT of ours loses its version.
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn with_company_the_tip_is_known_before_the_put() {
     let (_server, lake) = table().await;
     let [mut ours, mut other] = [(); 2].map(|()| Committer::after(lake.clone(), 1, Instant::now()));
@@ -133,7 +133,7 @@ async fn with_company_the_tip_is_known_before_the_put() {
     assert_eq!(versions(&lake).await.len(), 212);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn whoever_is_alone_again_looks_no_further() {
     let (_server, lake) = table().await;
     let [mut ours, mut other] = [(); 2].map(|()| Committer::after(lake.clone(), 1, Instant::now()));
@@ -171,7 +171,7 @@ async fn after_a_long_pause_the_tip_is_looked_up_before_writing() {
     assert_eq!(versions(&lake).await, [4, 5]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn a_refusal_is_final_and_names_the_version() {
     let (server, lake) = table().await;
     let mut config = lake.store().config().clone();
@@ -199,7 +199,7 @@ async fn cleaned_meanwhile(lake: &Lake) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn a_commit_that_may_have_been_cleaned_away_is_not_sent_again() {
     let (_server, lake) = table().await;
     let mut committer =
@@ -215,7 +215,7 @@ async fn a_commit_that_may_have_been_cleaned_away_is_not_sent_again() {
 }
 
 /// Another producer may have committed this one's files in what is left of the log.
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn versions_that_a_cleanup_left_are_read_before_a_commit() {
     struct Noting(Fixed, Vec<u64>);
     impl Proposal for Noting {
@@ -241,7 +241,7 @@ async fn versions_that_a_cleanup_left_are_read_before_a_commit() {
     assert_eq!(noting.1, [4]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn a_commit_below_a_cleaned_log_is_never_acknowledged() {
     let (_server, lake) = table().await;
     let mut committer = Committer::after(lake.clone(), 1, Instant::now());
@@ -256,7 +256,7 @@ async fn a_commit_below_a_cleaned_log_is_never_acknowledged() {
 }
 
 /// Only a checkpoint is left of the log, at the commit's version or a later one.
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn a_commit_below_a_checkpoint_is_never_acknowledged() {
     use object_store::ObjectStoreExt;
     for others in [1, 3] {
@@ -279,7 +279,7 @@ async fn a_commit_below_a_checkpoint_is_never_acknowledged() {
 }
 
 /// A checkpoint stands in for the version before the commit, whose entry is gone for good.
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn the_first_commit_after_a_checkpoint_stands() {
     use object_store::ObjectStoreExt;
     let (_server, lake) = table().await;
@@ -297,7 +297,7 @@ async fn the_first_commit_after_a_checkpoint_stands() {
 }
 
 /// While an answer is on its way, the log may be cleaned.
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn what_a_late_answer_shows_is_as_old_as_the_question() {
     let mut config = s3mq_server::Config::in_memory("s3mq");
     let late = Duration::from_millis(300);
@@ -315,7 +315,7 @@ async fn what_a_late_answer_shows_is_as_old_as_the_question() {
     assert!(committer.tip_seen.elapsed() >= late);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn a_commit_to_a_slow_store_is_looked_into_and_stands() {
     let (_server, lake) = table().await;
     let mut committer =
@@ -327,7 +327,7 @@ async fn a_commit_to_a_slow_store_is_looked_into_and_stands() {
     assert_eq!(versions(&lake).await, [0, 1, 2, 3, 4]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn a_table_that_is_gone_gets_no_stray_version() {
     use object_store::ObjectStoreExt;
     let (_server, lake) = table().await;

@@ -1,16 +1,15 @@
 //! Consumers and producers that are far behind.
 
-use std::time::{Duration, Instant, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
 use object_store::ObjectStoreExt;
 use s3mq_queue::storage::Purpose::{CommitGetHit, CommitGetMiss, DataGet};
-use s3mq_queue::storage::{Config, Store};
 use s3mq_queue::{
     Batch, Consumer, ConsumerOptions, Lake, Poll, PreloadOptions, QueueError, Received, RetentionOptions,
     Start, maintain, preload,
 };
-use s3mq_server::{Faults, Server};
-use tokio::task::spawn_blocking;
+use s3mq_server::Server;
+use tokio::time::{Instant, sleep};
 
 use crate::common::TestStore;
 use crate::common::streams::*;
@@ -26,12 +25,7 @@ async fn fill(lake: &Lake, versions: u64, checkpoint_interval: u64) {
 
 /// The same table through a proxy with these rules.
 async fn behind(lake: &Lake, rules: &str) -> (Server, Lake) {
-    let config = lake.store().config().clone();
-    let proxy = s3mq_server::Config::proxy(config.endpoint.as_ref().unwrap().as_str().parse().unwrap());
-    let faults = Some(Faults::parse(rules).unwrap());
-    let proxy = Server::start(s3mq_server::Config { faults, ..proxy }).await.unwrap();
-    let store = Store::connect(Config { endpoint: proxy.endpoint().parse().ok(), ..config }).await.unwrap();
-    (proxy, Lake::new(&store, prefix(lake).parse().unwrap()).unwrap())
+    super::proxy::through(lake, lake.store().config().clone(), rules).await
 }
 
 async fn take(consumer: &mut Consumer, numbers: std::ops::Range<u64>) {
@@ -47,27 +41,16 @@ fn from(start: Start) -> ConsumerOptions {
     ConsumerOptions { start, poll: Poll::Fixed { interval: Duration::from_secs(600) }, ..options() }
 }
 
-/// Keeps Tokio's paused clock from advancing while the result lives. A reader takes a busy machine for a slow caller: it
-/// reads less far ahead, and requests entries again that have waited.
-fn stop_the_clock() -> impl Sized {
-    let (stopped, ended) = std::sync::mpsc::channel::<()>();
-    // The clock doesn't advance while a blocking task runs. If a test hangs, its deadlines expire after this one.
-    spawn_blocking(move || ended.recv_timeout(5 * DEADLINE));
-    stopped
-}
-
-#[expect(clippy::disallowed_methods, reason = "Tokio's clock may be stopped")]
 async fn until(holds: impl Fn() -> bool) {
     let deadline = Instant::now() + DEADLINE;
     while !holds() {
         assert!(Instant::now() < deadline, "it didn't happen");
-        spawn_blocking(|| std::thread::sleep(Duration::from_millis(10))).await.unwrap();
+        sleep(Duration::from_millis(10)).await;
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[s3mq_testkit::test]
 async fn a_backlog_takes_one_get_for_each_entry_and_file_and_none_beyond_its_end() {
-    let _stopped = stop_the_clock();
     let store = TestStore::embedded().await;
     for checkpoint_interval in [0, 200] {
         let lake = unhedged(&lake(&store, "backlog"));
@@ -82,7 +65,7 @@ async fn a_backlog_takes_one_get_for_each_entry_and_file_and_none_beyond_its_end
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn a_consumer_reads_a_small_checkpoint_with_one_get() {
     let store = TestStore::embedded().await;
     let lake = lake(&store, "checkpoint");
@@ -100,9 +83,8 @@ const STALL: &str = "[[rule]]\nmethod = 'GET'\nkey = '*/00000000000000000150.jso
 const COUNT: &str =
     "[[rule]]\nmethod = 'GET'\nkey = '*/0000000000000000016*.json'\naction = 'delay'\ndelay_ms = 1";
 
-#[tokio::test(start_paused = true)]
+#[s3mq_testkit::test]
 async fn entries_are_read_ahead_whether_the_backlog_was_there_at_first_or_not() {
-    let _stopped = stop_the_clock();
     let store = TestStore::embedded().await;
     for was_there in [true, false] {
         let lake = lake(&store, "ahead");
@@ -120,9 +102,8 @@ async fn entries_are_read_ahead_whether_the_backlog_was_there_at_first_or_not() 
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[s3mq_testkit::test]
 async fn a_producer_that_comes_back_reads_what_it_missed_and_commits_after_it() {
-    let _stopped = stop_the_clock();
     let store = TestStore::embedded().await;
     let lake = lake(&store, "back");
     fill(&lake, 1, 0).await;
@@ -136,7 +117,7 @@ async fn a_producer_that_comes_back_reads_what_it_missed_and_commits_after_it() 
     until(|| proxy.fault_counts()[1].fired >= 10).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn a_gap_within_a_backlog_is_named_after_all_that_came_before_it() {
     let store = TestStore::embedded().await;
     let lake = lake(&store, "gap");
@@ -148,9 +129,8 @@ async fn a_gap_within_a_backlog_is_named_after_all_that_came_before_it() {
     assert!(matches!(&error, QueueError::Gap { missing, next: 42 } if *missing == (40..=41)), "{error}");
 }
 
-#[tokio::test(start_paused = true)]
+#[s3mq_testkit::test]
 async fn entries_that_were_read_ahead_are_not_believed_after_a_pause() {
-    let _stopped = stop_the_clock();
     let store = TestStore::embedded().await;
     let lake = lake(&store, "paused");
     fill(&lake, 40, 40).await;
@@ -163,8 +143,7 @@ async fn entries_that_were_read_ahead_are_not_believed_after_a_pause() {
     for file in data_files(&store, &lake).await.iter().filter(|file| !file.as_ref().contains("_delta_log")) {
         store.store.objects().delete(file).await.unwrap();
     }
-    tokio::time::advance(Duration::from_millis(2_100)).await;
-    tokio::time::resume();
+    sleep(Duration::from_millis(2_100)).await;
     drop(first);
     // The consumer had passed version 2 already.
     assert!(matches!(next(&mut consumer).await.unwrap(), Received::Lost(_)));
@@ -172,7 +151,7 @@ async fn entries_that_were_read_ahead_are_not_believed_after_a_pause() {
     assert!(matches!(&error, QueueError::CleanedAway { gone, oldest: 40 } if *gone == (3..=39)), "{error}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn throttled_and_missing_answers_change_nothing_that_is_delivered() {
     let store = TestStore::embedded().await;
     let lake = lake(&store, "throttled");
@@ -184,7 +163,7 @@ async fn throttled_and_missing_answers_change_nothing_that_is_delivered() {
     assert!(proxy.fault_counts().iter().all(|count| count.fired > 0));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn an_entry_that_listings_omit_is_neither_skipped_nor_missed() {
     let store = TestStore::embedded().await;
     for (omitted, checkpoint_interval) in [(0, 0), (1, 0), (5, 0), (0, 5), (5, 5)] {
@@ -204,7 +183,7 @@ async fn an_entry_that_listings_omit_is_neither_skipped_nor_missed() {
 }
 
 /// Retention leaves a large file as it is, so the first file of the log shows nothing.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn files_that_retention_compacted_and_another_client_vacuumed_come_from_a_snapshot() {
     let store = TestStore::embedded().await;
     let lake = lake(&store, "vacuumed");

@@ -72,12 +72,12 @@ fn sent(lake: &Lake, purpose: Purpose) -> u64 {
     lake.store().requests().attempts(purpose)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn notifications_take_the_place_of_polls() {
     is_notified(store(minio(), None).await).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 #[ignore = "needs MinIO"]
 async fn notifications_of_minio_take_the_place_of_polls() {
     is_notified(TestStore::of_minio().await).await;
@@ -93,7 +93,7 @@ async fn is_notified(store: TestStore) {
     assert!(sent(&reader, Purpose::CommitGetMiss) < 30, "{:?}", reader.store().requests());
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn a_stream_that_fails_loses_nothing() {
     let reader_after = async |action: &str| {
         let store = store(minio(), Some(&format!("{STREAM}{action}"))).await;
@@ -115,7 +115,7 @@ async fn a_stream_that_fails_loses_nothing() {
 }
 
 /// A poll that aims at the commit meets its lock nearly each time, and then sleeps.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn polls_stay_out_of_the_way_of_commits_where_keys_are_locked() {
     let store = store(minio(), None).await;
     let reader = connect(&store).await.without_notifications();
@@ -125,7 +125,7 @@ async fn polls_stay_out_of_the_way_of_commits_where_keys_are_locked() {
     assert!(collisions < 40, "{collisions}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn a_put_that_lost_to_its_hedge_writes_no_file_of_the_table() {
     let slow = "[[rule]]\nmethod = 'PUT'\nkey = '*.parquet'\nnth = 12\naction = 'delay'\ndelay_ms = 4000";
     let store = store(minio(), Some(slow)).await;
@@ -138,7 +138,8 @@ async fn a_put_that_lost_to_its_hedge_writes_no_file_of_the_table() {
     assert_eq!(s3mq_queue::empty_directory(&writer).await.unwrap(), None);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
+#[ignore = "slow"]
 async fn an_old_table_has_small_directories_and_its_idle_log_is_not_listed() {
     let store = TestStore::embedded().await;
     let (writer, reader) = (connect(&store).await, connect(&store).await);

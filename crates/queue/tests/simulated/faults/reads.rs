@@ -12,7 +12,7 @@ use super::{Faulty, behind, six_batches, six_batches_retried_for};
 use crate::common::TestStore;
 use crate::common::streams::*;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn a_key_that_is_refused_to_a_lone_consumer_is_named_and_no_silence_of_the_store() {
     let key = "queue/_delta_log/00000000000000000003.json";
     let rules = format!("[[rule]]\nmethod = \"GET\"\nkey = \"{key}\"\naction = \"status\"\nstatus = 500");
@@ -29,7 +29,7 @@ async fn a_key_that_is_refused_to_a_lone_consumer_is_named_and_no_silence_of_the
     assert!(!text.contains("has not answered"), "{text}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn a_file_that_is_refused_while_others_come_is_named() {
     let rules = "[[rule]]\nmethod = \"GET\"\nkey = \"*.parquet\"\naction = \"status\"\nstatus = 500";
     let faulty = Faulty::with_timeouts(rules, Duration::from_secs(2), Duration::from_secs(30)).await;
@@ -45,7 +45,7 @@ async fn a_file_that_is_refused_while_others_come_is_named() {
     assert!(text.contains("check the store's health"), "{text}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn no_failure_of_the_store_advises_deleting_a_file() {
     for (status, blames_the_store) in
         [("503\ncode = 'SlowDownRead'", true), ("503\ncode = 'SlowDown'", false), ("403", false)]
@@ -63,7 +63,7 @@ async fn no_failure_of_the_store_advises_deleting_a_file() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn a_404_that_proves_no_absence_keeps_the_stores_code() {
     for code in ["NoRoute", "NoSuchVersion"] {
         let rules = format!(
@@ -101,7 +101,7 @@ async fn files_behind(faults: &str) -> (usize, Vec<LostFile>, u64) {
     (came, lost, asked() - before)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn a_file_that_one_answer_has_wrong_is_asked_for_once_more() {
     for wrong in [
         // The faults: a missing file, a wrong body, and each file missing once.
@@ -115,7 +115,7 @@ async fn a_file_that_one_answer_has_wrong_is_asked_for_once_more() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn a_file_that_many_answers_have_wrong_still_comes() {
     let gateway = "times = 30\naction = 'status'\nstatus = 404\ncode = 'NoRoute'";
     for wrong in [gateway, "times = 55\naction = 'status'\nstatus = 200", "action = 'hide'\nreads = 11"] {
@@ -124,7 +124,7 @@ async fn a_file_that_many_answers_have_wrong_still_comes() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn a_listed_file_that_the_store_keeps_calling_absent_is_lost() {
     let (came, lost, asked) = files_behind("action = 'status'\nstatus = 404").await;
     assert_eq!((came, lost.len(), asked), (0, 5, 5 * 40), "{lost:?}");
@@ -134,7 +134,7 @@ async fn a_listed_file_that_the_store_keeps_calling_absent_is_lost() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn another_page_in_the_place_of_a_file_is_an_error_and_no_loss() {
     let faulty =
         six_batches("[[rule]]\nmethod = 'GET'\nkey = '*.parquet'\naction = 'status'\nstatus = 200").await;
@@ -144,7 +144,7 @@ async fn another_page_in_the_place_of_a_file_is_an_error_and_no_loss() {
 
 /// The table's checkpoint can't be read, with or without the hint. The entries could be read, but must be
 /// listed first.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn a_store_that_falls_silent_while_a_table_is_opened_has_a_stall() {
     let store = TestStore::embedded().await;
     let lake = lake(&store, "silent");
@@ -161,7 +161,7 @@ async fn a_store_that_falls_silent_while_a_table_is_opened_has_a_stall() {
     assert!(proxy.fault_counts()[0].fired > 0, "{error}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn compaction_leaves_out_a_file_that_is_refused_unless_many_are() {
     for (which, expected) in [("nth = [2]", Some(4)), ("nth = [2, 3, 4]", None), ("", None)] {
         let rules =

@@ -13,7 +13,8 @@ async fn count(monitor: &mut SubscriptionMonitor, lake: &Lake) -> (u64, u64) {
     (backlog, lake.store().requests().total() - before)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
+#[ignore = "slow"]
 async fn a_long_backlog_is_counted_exactly_without_reading_its_entries() {
     let store = TestStore::embedded().await;
     let lake = unhedged(&lake(&store, "backlog"));

@@ -26,7 +26,7 @@ fn billing(queue: &Queue) -> SubscriptionBuilder {
     queue.subscription("billing").lease(DEADLINE).nack_delay(Duration::from_millis(1))
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn refused_messages_do_not_hold_their_files() {
     let store = TestStore::embedded().await;
     for subscription_type in [SubscriptionType::Exclusive, SubscriptionType::KeyShared] {
@@ -78,7 +78,7 @@ async fn buried(queue: &Queue) -> Vec<u32> {
 const BAD: [u32; 3] = [20, 50, 100];
 const PAUSE: Duration = Duration::from_millis(20);
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn a_batch_that_fails_buries_only_its_bad_messages() {
     let store = TestStore::embedded().await;
     for (max_redeliveries, is_refused) in [(3, true), (1, false), (0, true)] {
@@ -108,7 +108,7 @@ async fn gather(subscription: &mut QueueSubscription) -> Vec<Message> {
     messages
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn a_handler_that_gathers_messages_and_fails_buries_only_the_bad_ones() {
     let store = TestStore::embedded().await;
     for (max_redeliveries, ends_the_program) in [(1, true), (0, true), (1, false)] {
@@ -130,7 +130,7 @@ async fn a_handler_that_gathers_messages_and_fails_buries_only_the_bad_ones() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn only_a_failure_or_a_refusal_counts_as_an_attempt() {
     use CloseReason::*;
     let store = TestStore::embedded().await;
@@ -153,7 +153,7 @@ async fn only_a_failure_or_a_refusal_counts_as_an_attempt() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[s3mq_testkit::test]
 async fn single_rows_of_a_batch_are_refused() {
     let store = TestStore::embedded().await;
     for subscription_type in [SubscriptionType::Exclusive, SubscriptionType::KeyShared] {

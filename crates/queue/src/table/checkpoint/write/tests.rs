@@ -47,10 +47,10 @@ async fn table_with_a_sidecar() -> (Server, Lake) {
     }
     let place = lake.clone();
     let checkpoint = spawn_blocking(move || {
-        let engine = place.log().engine(None);
+        let engine = engine(&place);
         let snapshot = snapshot(&place, Some(10)).unwrap();
         let sidecar = V2CheckpointConfig::WithSidecar { file_actions_per_sidecar_hint: None };
-        snapshot.checkpoint(engine.as_ref(), Some(&CheckpointSpec::V2(sidecar))).map(drop).unwrap();
+        snapshot.checkpoint(&engine, Some(&CheckpointSpec::V2(sidecar))).map(drop).unwrap();
     });
     checkpoint.await.unwrap();
     let actions = |names: [&str; 3]| {
@@ -122,7 +122,7 @@ async fn log_of(lake: &Lake) -> Vec<(Path, Option<String>)> {
     log
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn a_table_that_a_producer_refuses_gets_no_checkpoint() {
     let (_server, lake) = table_with_a_sidecar().await;
     let before = log_of(&lake).await;
@@ -132,7 +132,7 @@ async fn a_table_that_a_producer_refuses_gets_no_checkpoint() {
 }
 
 /// The count of data files stops the checkpoint, even without the check that the table is writable.
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn a_checkpoint_that_would_lack_files_does_not_appear() {
     let (_server, lake) = table_with_a_sidecar().await;
     let before = log_of(&lake).await;
@@ -141,15 +141,15 @@ async fn a_checkpoint_that_would_lack_files_does_not_appear() {
     let store = lake.store().connect_observed(reads).await.unwrap();
     let place = Lake::new(&store, lake.prefix().clone()).unwrap();
     let refused = spawn_blocking(move || {
-        let (engine, snapshot) = (place.log().engine(None), snapshot(&place, Some(14)).unwrap());
-        write_counted(&place, engine.as_ref(), snapshot, &entries, Box::new(|_, _| false))
+        let (engine, snapshot) = (engine(&place), snapshot(&place, Some(14)).unwrap());
+        write_counted(&place, &engine, snapshot, &entries, Box::new(|_, _| false))
     });
     let error = refused.await.unwrap().unwrap_err().downcast::<CoreError>().unwrap();
     assert!(error.to_string().contains("4 of the table's 14 data files; nothing was written"), "{error}");
     assert_eq!(log_of(&lake).await, before);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn a_checkpoint_fetches_each_entry_once() {
     let (_server, lake) = lake().await;
     age(&lake, 30).await;
@@ -161,7 +161,7 @@ async fn a_checkpoint_fetches_each_entry_once() {
     assert_eq!((fetched(20).await, fetched(30).await), (21, 10));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn entries_that_are_known_are_not_fetched_unless_the_log_is_another() {
     let (_server, lake) = lake().await;
     age(&lake, 30).await;
@@ -182,7 +182,7 @@ async fn entries_that_are_known_are_not_fetched_unless_the_log_is_another() {
     assert_eq!(fetched(30, of_another_log).await, 11);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn a_producer_knows_the_entries_of_its_checkpoints() {
     let (_server, lake) = lake().await;
     let (notices, mut told) = mpsc::unbounded_channel();
@@ -221,7 +221,7 @@ async fn a_checkpoint_is_made_after_one_that_lacks_a_part() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn a_producer_makes_checkpoints_after_one_that_lacks_a_part() {
     for is_cleaned in [true, false] {
         let (_server, lake) = table_with_half_a_checkpoint(is_cleaned).await;

@@ -1,0 +1,55 @@
+//! A table in which a deletion vector marks rows as deleted.
+
+use s3mq_queue::Lake;
+use serde_json::{Value, json};
+
+use super::TestStore;
+use super::rows::{Foreign, order, orders, plain};
+use super::streams::{prefix, put_bytes};
+
+/// The rows of ten that the vectors of these tests leave.
+pub const LEFT: [usize; 6] = [2, 3, 4, 6, 7, 8];
+
+/// A vector as a file has it: its size, a Roaring bitmap of the rows 0, 1, 5 and 9, and its checksum.
+pub const STORED: &[u8] = b"\0\0\0\x28\
+    \xd1\xd3\x39\x64\x01\0\0\0\0\0\0\0\0\0\0\0\x3a\x30\0\0\x01\0\0\0\0\0\x03\0\x10\0\0\0\0\0\x01\0\x05\0\x09\0\
+    \x97\x28\x13\x38";
+
+/// The same bitmap in Z85.
+pub const INLINE: &str = "^Bg9^0rr910000000000iXQKl0rr91000935c8Xg000311PO&e";
+
+/// A file of vectors, and how the log abbreviates its path.
+pub const FILE: &str = "ab/deletion_vector_d2c639aa-8816-431a-aaf6-d3fe2512ff61.bin";
+
+pub const RELATIVE: &str = "ab^-aqEH.-t@S}K{vb[*k^";
+
+pub fn vector(storage_type: &str, text: &str) -> Value {
+    let offset = (storage_type != "i").then_some(4);
+    json!({ "storageType": storage_type, "pathOrInlineDv": text, "offset": offset, "sizeInBytes": 40, "cardinality": 4 })
+}
+
+/// The actions that give a file a vector.
+pub fn deletion(mut add: Value, vector: Value) -> [Value; 2] {
+    add["add"]["deletionVector"] = vector;
+    [json!({ "remove": { "path": add["add"]["path"], "dataChange": true } }), add]
+}
+
+/// Version 1 has ten orders, and version 2 gives their file a vector.
+pub async fn table(store: &TestStore, has_stats: bool, vector: impl Fn(&Lake) -> Value) -> Foreign<'_> {
+    let mut table = Foreign::new(store, plain(&orders())).await;
+    let mut add = table.store_rows(&orders(), (0..10).map(order)).await;
+    add["add"]["stats"] = json!(has_stats.then_some(r#"{"numRecords":10}"#));
+    let features = ["deletionVectors"];
+    let protocol = json!({
+        "minReaderVersion": 3, "minWriterVersion": 7, "readerFeatures": features, "writerFeatures": features,
+    });
+    table.commit(&[json!({ "protocol": protocol }), add.clone()]).await;
+    put_bytes(
+        store,
+        &format!("{}/{FILE}", prefix(&table.lake)).into(),
+        [b"\x01...", STORED, b"..."].concat(),
+    )
+    .await;
+    table.commit(&deletion(add, vector(&table.lake))).await;
+    table
+}
