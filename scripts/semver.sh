@@ -4,7 +4,7 @@
 # usage: scripts/semver.sh [RELEASE]
 set -euo pipefail
 cd "$(dirname "$0")/.."
-release=${1:-a9120da}
+release=${1:-1fa03e05}
 crates=(s3mq s3mq-clock s3mq-limits s3mq-queue s3mq-server s3mq-system)
 # Releases before a9120da lack this crate.
 [ -z "$(git ls-tree "$release" crates/rows)" ] || crates+=(s3mq-rows)
