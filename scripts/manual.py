@@ -19,7 +19,10 @@ from textwrap import dedent
 
 from built import ROOT, program
 
-FOLDERS = "benches crates deploy docs examples python schemas scripts src tests/commands tests/simulated tests/support tests/system"
+FOLDERS = (
+    "benches crates deploy docs examples python schemas scripts src "
+    "tests/commands tests/simulated tests/support tests/system"
+)
 SUFFIXES = ("", ".md", ".rs", ".py", ".sh", ".js", ".json", ".toml", ".yaml", ".yml")
 CODE_BLOCK = re.compile(r"^ *```(\w*)[^\n]*\n(.*?)^ *```$", re.DOTALL | re.MULTILINE)
 # A command goes on after a backslash, and to the end of a here-document.

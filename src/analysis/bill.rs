@@ -230,7 +230,8 @@ mod tests {
         assert_eq!(more, 24.0 * 86_400.0 * 500.0);
     }
 
-    #[tokio::test(flavor = "multi_thread")]
+    #[s3mq_testkit::test]
+    #[ignore = "slow"]
     async fn a_round_of_retention_costs_what_is_calculated() {
         // The rules count the requests of all of a round's connections.
         let rule = |method| format!("[[rule]]\nmethod = '{method}'\naction = 'delay'\ndelay_ms = 1\n");

@@ -32,7 +32,7 @@ pub struct RunInfo {
     /// Version of delta-rs.
     #[serde(deserialize_with = "leaked")]
     pub deltalake_version: BuildText,
-    /// How s3mq was built: `release` or `debug`.
+    /// How s3mq was built: `release`, `debug` or `opt-level N`.
     #[serde(deserialize_with = "leaked")]
     pub build_profile: BuildText,
     /// When the sweep began (RFC 3339, UTC); empty if it resumes results that don't say.

@@ -44,6 +44,11 @@ impl Actor {
         self.role.anchor.ns_at(*self.start_us.wait_for(|us| *us > 0).await.unwrap()).unwrap()
     }
 
+    /// Moves the start of a producer's schedule to now, so that a late producer doesn't give it up.
+    pub(crate) fn starting_now(self) -> Self {
+        Self { start_us: watch::channel(self.role.anchor.at_us(s3mq_clock::monotonic_ns())).1, ..self }
+    }
+
     /// Runs the real role, and returns its events too.
     pub(crate) async fn record(mut self, memory: Memory) -> Vec<Event> {
         let (tap, mut tapped) = mpsc::unbounded_channel();

@@ -36,25 +36,10 @@ fn messages_that_seem_to_come_before_they_were_due_are_counted_apart() {
 }
 
 #[test]
-fn each_role_tells_how_far_its_clock_is_from_the_stores() {
-    let store = Store::start();
-    let producer = store
-        .s3mq("producer --lake-path offsets --rate 100 --messages 300 --autocommit-duration-ms 50")
-        .run();
-    producer.exits(0);
-    let clock = producer.event("produced")["store_clock"].clone();
-    let (offset_us, uncertainty_us) =
-        (clock["offset_us"].as_i64().unwrap(), clock["uncertainty_us"].as_i64().unwrap());
-    // The same clock: the true offset is 0, give or take how promptly the server makes its header.
-    producer.check(offset_us.abs() <= uncertainty_us + 20_000, format_args!("{clock}"));
-    producer.check(uncertainty_us <= 500_000, format_args!("{clock}"));
-}
-
-#[test]
 fn a_warning_in_a_file_has_no_colours() {
     let store = Store::start();
     let producer =
         store.s3mq("producer --lake-path plain --rate max --messages 1 --clock-anchor 1:2:3").run();
-    producer.exits(0).check(producer.stderr.contains("another host"), "no warning");
+    snapshot!([producer.exits(0).errors()]);
     producer.check(!producer.stderr.contains('\x1b'), "it is coloured");
 }

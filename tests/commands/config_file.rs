@@ -1,44 +1,10 @@
-//! `--config`, `--print-config`, `--resume`, `--tag`, and `--json`.
+//! How `--config` reads a file, and what `--print-config` prints.
 
 use std::fs;
 
-use serde_json::Value;
-
-use crate::support::harness::{EARLY, s3mq};
+use crate::support::excerpts::grouped;
+use crate::support::harness::s3mq;
 use crate::support::store::Store;
-
-const FILE: &str = "rate = '1k'\nseconds-to-stream = 1\nautocommit-duration-ms = 50\nmessage-size = 100\nquiet = true\n\
-                    tag = ['network=10G', 'who=me']\nassert = 'sustained'\n";
-
-#[test]
-fn options_come_from_a_file_and_a_flag_goes_before_it() {
-    let bench = s3mq("bench --config bench.toml --message-size 200 --json")
-        .arg(EARLY)
-        .env("S3MQ_SECONDS_TO_STREAM", "2");
-    fs::write(bench.path("bench.toml"), FILE).unwrap();
-    let finished = bench.run();
-    finished.exits(0).check(finished.stdout.lines().count() == 1, "a line for each rate");
-    let line: Value = serde_json::from_str(&finished.stdout).unwrap();
-    finished.check(line["message_bytes"] == 200 && line["planned"] == 2000, &line);
-    finished.check(line["p50"].is_number() && line["verdict"] == "sustained", &line);
-    let result = finished.result(1000);
-    finished.check(result["run"]["tags"]["network"] == "10G", "tags");
-
-    // A range on the command line excludes the rate of the file.
-    let range = "bench --config bench.toml --range-start 100 --range-end 100 --range-step 1 --print-config";
-    let ranged = s3mq(range).in_directory_of(&finished).run();
-    ranged.exits(0).check(!ranged.stdout.contains("\nrate ="), "the rate of the file");
-
-    // The printed file gives the same configuration.
-    let print =
-        |options: &str| s3mq(&format!("bench {options} --print-config")).in_directory_of(&finished).run();
-    let printed = print("--config bench.toml --message-size 200");
-    printed.exits(0).check(printed.stdout.contains("\nmessage-size = 200\n"), "a flag");
-    printed.check(printed.stdout.contains("\n# payload = \"text\"\n"), "a default is a comment");
-    fs::write(finished.path("printed.toml"), &printed.stdout).unwrap();
-    let again = print("--config printed.toml");
-    again.exits(0).check(again.stdout == printed.stdout, format_args!("it was\n{}", printed.stdout));
-}
 
 const TOPIC: &str = "rate = 100\nduration = 1\nretention = '7d'\nsubscription = 'billing'\nprefix = 'teams/a'\n\
                      payload-file = 'absent'\nkafka-partitions = 12\nkafka-config = ['compression.type=lz4']\n";
@@ -60,7 +26,7 @@ fn a_kafka_property_overrides_only_the_same_one_of_the_file() {
     }
     let unused = s3mq("plan --rate 100 --config topic.toml --kafka-config linger.ms=100");
     fs::write(unused.path("topic.toml"), "kafka-config = ['compression.type=lz4']").unwrap();
-    unused.run().exits(2).complains(&["--kafka-config goes with --transport kafka"]);
+    snapshot!([unused.run().failure(2)]);
 }
 
 #[test]
@@ -77,7 +43,7 @@ fn check_takes_the_store_from_the_file_of_a_bench() {
     check(format!("endpoint = '{}'", gateway.endpoint())).exits(0);
     assert!(gateway.heads().iter().any(|head| head.starts_with("PUT /s3mq/teams/a/")));
     store.s3mq("check --round-trips 1").env("S3MQ_CONFIG", "of-a-bench.toml").run().exits(0);
-    check("buckt = 'b'".to_owned()).exits(2).complains(&["line 9", "`buckt`"]);
+    snapshot!([check("buckt = 'b'".to_owned()).failure(2)]);
 }
 
 #[test]
@@ -120,54 +86,33 @@ fn files_that_are_not_in_the_working_directory_are_sought_beside_the_config() {
 
 #[test]
 fn an_invalid_config_file_is_refused() {
-    for (text, words) in [
-        ("rates = 1000", "`rates` is no option"),
-        ("rate = [", "bench.toml"),
-        ("rate = { value = 1 }", "`rate` must be"),
-        ("rate = -1", "`rate` is invalid: must be a number above 0"),
-        ("# Ours\r\n\r\nproducers = 'three'", "bench.toml: line 3: `producers` is invalid"),
-        ("arrival = 'often'", "line 1: `arrival` is invalid: must be one of uniform, poisson, burst"),
-        ("quiet = 'yes'", "line 1: `quiet` must be true or false"),
-        ("rate = [1, 2]", "line 1: `rate` takes one value"),
-        ("[bench]\nrate = 1", "line 1: `bench` is a section"),
-        ("rate = 1\nrange-end = 2", "line 2: `range-end` conflicts with `rate`"),
-        ("duration = 1\nseconds_to_stream = 2", "line 2: `seconds_to_stream` conflicts with `duration`"),
+    let mut texts = Vec::new();
+    for text in [
+        "rates = 1000",
+        "rate = [",
+        "rate = { value = 1 }",
+        "rate = -1",
+        "# Ours\r\n\r\nproducers = 'three'",
+        "arrival = 'often'",
+        "quiet = 'yes'",
+        "rate = [1, 2]",
+        "[bench]\nrate = 1",
+        "rate = 1\nrange-end = 2",
+        "duration = 1\nseconds_to_stream = 2",
     ] {
         let bench = s3mq("bench --config bench.toml");
         fs::write(bench.path("bench.toml"), text).unwrap();
-        let refused = bench.run();
-        refused.exits(2).check(refused.stderr.contains(words), format_args!("{text}: {words}"));
+        texts.push(format!("{text:?}\n{}", bench.run().exits(2).errors()));
     }
-    s3mq("bench --config nothing.toml").run().refuses(&["--config nothing.toml"]);
-}
-
-#[test]
-fn a_bench_goes_on_where_it_was_interrupted() {
-    let sweep = format!(
-        "bench --range-start 100 --range-step 100 --seconds-to-stream 1 --autocommit-duration-ms 50 --quiet {EARLY}"
-    );
-    let first = s3mq(&format!("{sweep} --range-end 200")).run();
-    first.exits(0);
-    let before = first.read("benchmark-results/200.json");
-    let resumed = s3mq(&format!("{sweep} --range-end 400 --resume")).in_directory_of(&first).run();
-    resumed.exits(0).check(resumed.stdout.contains("2 rates are finished, 2 are left"), "what is kept");
-    resumed.check(resumed.read("benchmark-results/200.json") == before, "a finished rate ran again");
-    let rates = resumed.read("benchmark-results/summary.csv").lines().count();
-    resumed.check(rates == 5, "the summary has all rates");
-    let report = s3mq("report benchmark-results").in_directory_of(&first).run();
-    report.exits(0).check(report.stdout.contains("sustains 400 messages/s"), "they are one sweep");
-
-    let other =
-        s3mq(&format!("{sweep} --range-end 200 --resume --message-size 50")).in_directory_of(&first).run();
-    other.exits(2).complains(&["--resume", "another `message_bytes`"]);
+    texts.push(s3mq("bench --config nothing.toml").run().refusal());
+    snapshot!(grouped(texts));
 }
 
 #[test]
 fn a_flag_that_replaces_the_conditions_of_a_file_gets_a_warning() {
-    for (flag, is_replaced) in [("--assert=lost=0", true), ("--slo=lost=0", false)] {
+    snapshot!(["--assert=lost=0", "--slo=lost=0"].map(|flag| {
         let plan = s3mq("plan --config bench.toml").arg(flag);
-        fs::write(plan.path("bench.toml"), FILE).unwrap();
-        let plan = plan.run();
-        plan.exits(0).check(plan.stderr.contains("replaces the whole list `assert`") == is_replaced, flag);
-    }
+        fs::write(plan.path("bench.toml"), "rate = '1k'\nassert = 'sustained'").unwrap();
+        plan.run().exits(0).errors()
+    }));
 }

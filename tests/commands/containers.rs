@@ -42,7 +42,7 @@ fn a_low_limit_of_open_files_is_raised_or_refused() {
     let raised = by(&["prlimit", "--nofile=20:1024", S3MQ], TWO_RATES).run();
     raised.exits(0);
     let refused = by(&["prlimit", "--nofile=20:20", S3MQ], TWO_RATES).run();
-    refused.exits(1).complains(&["files", "ulimit -n"]);
+    snapshot!([refused.failure(1)]);
 }
 
 /// Running out of file descriptors is s3mq's own failure, and not the store's.
@@ -55,7 +55,7 @@ fn running_out_of_file_descriptors_is_not_blamed_on_the_store() {
     let consumer = by(&["prlimit", "--nofile=10:10", S3MQ], arguments);
     let finished = store.variables().fold(consumer, |run, (name, value)| run.env(name, value)).run();
     finished.exits(1);
-    finished.check(finished.stderr.contains("ulimit -n"), "what to do");
+    snapshot!([finished.errors()]);
     finished.check(!finished.stderr.contains("the store does not answer"), "it isn't the store");
     finished.check(finished.stderr.lines().count() < 5, "said once");
 }
@@ -68,13 +68,12 @@ fn a_server_that_runs_out_of_file_descriptors_says_it_once() {
     });
     let held: Vec<_> = (0..40).filter_map(|_| std::net::TcpStream::connect(&endpoint).ok()).collect();
     server.wait_for_warning("file");
-    // It tries again every 50 ms.
+    // The server tries again every 50 ms. This gives it the chance to repeat its warning.
     std::thread::sleep(std::time::Duration::from_millis(500));
     drop(held);
     server.signal(Signal::TERM);
     let finished = server.finish();
-    let said = finished.stderr.lines().filter(|line| line.contains("file")).count();
-    finished.check(said == 1, format_args!("said {said} times"));
+    snapshot!([finished.errors()]);
 }
 
 /// A control group with a limit.

@@ -4,8 +4,11 @@ use std::net::TcpListener;
 
 use rustix::process::Signal;
 
+use crate::support::closed_port::closed_address;
+use crate::support::excerpts::{grouped, lines_with};
 use crate::support::gateway::{AUTHORITY, Gateway, answer, refusal, tls_door, tls_door_on};
 use crate::support::harness::{Finished, S3mq, s3mq};
+use crate::support::processes::wait_for;
 use crate::support::store::{ACCESS_KEY, SECRET_KEY, Store};
 
 const BENCH: &str = "bench --range-start 100 --range-end 100 --range-step 1 --seconds-to-stream 1 \
@@ -17,7 +20,7 @@ const COMMANDS: [&str; 6] = [
     BENCH,
     "preload --lake-path queue --versions 3 --quiet",
     "checkpoint --lake-path queue --at-version 2",
-    "producer --lake-path queue --rate 2 --seconds-to-stream 55 --autocommit-duration-ms 10 --checkpoint-interval 2",
+    "producer --lake-path queue --rate 2 --seconds-to-stream 1h --autocommit-duration-ms 10 --checkpoint-interval 2",
     "consumer --lake-path queue",
 ];
 
@@ -77,19 +80,17 @@ fn any_word_may_be_the_region() {
 /// A reverse proxy may have its store below a path.
 #[test]
 fn a_path_comes_before_the_bucket_in_the_requests_of_both_clients() {
+    let mut texts = Vec::new();
     let empty = "<ListBucketResult><KeyCount>0</KeyCount><IsTruncated>false</IsTruncated></ListBucketResult>";
     let gateway = Gateway::alone(move |head| match head.starts_with("GET") {
         true => answer("200 OK", "Content-Type: application/xml\r\n", empty),
         false => refusal("403 Forbidden", "AccessDenied", "No"),
     });
+    let store = Store::start();
     for slash in ["", "/"] {
-        let command = Store::start().s3mq("check");
+        let command = store.s3mq("check");
         let endpoint = format!("{}/behind/s3{slash}", gateway.endpoint());
-        command
-            .env("MINIO_S3_ENDPOINT", &endpoint)
-            .run()
-            .exits(1)
-            .complains(&["access denied", "/behind/s3"]);
+        texts.push(command.env("MINIO_S3_ENDPOINT", &endpoint).run().failure(1));
     }
     // The SDK lists, and the queue's client writes.
     let paths: Vec<_> =
@@ -97,17 +98,20 @@ fn a_path_comes_before_the_bucket_in_the_requests_of_both_clients() {
     assert!(paths.iter().any(|path| path.trim_end_matches('/') == "GET /behind/s3/s3mq"), "{paths:?}");
     assert!(paths.iter().any(|path| path.starts_with("PUT /behind/s3/s3mq/adhoc/")), "{paths:?}");
     assert!(paths.iter().all(|path| path.contains(" /behind/s3/s3mq")), "{paths:?}");
+    snapshot!(grouped(texts));
 }
 
 #[test]
 fn a_given_ca_certificate_is_trusted() {
+    let mut texts = Vec::new();
     let store = Store::start();
     let endpoint = tls_door(store.endpoint());
     let tls = |command: S3mq| command.env("MINIO_S3_ENDPOINT", &endpoint);
     every_command_works(&store, |command| tls(command).env("S3MQ_CA_CERT", AUTHORITY));
     for command in ["check", "consumer --lake-path queue", BENCH] {
-        tls(store.s3mq(command)).run().exits(1).complains(&["does not answer", "--ca-cert"]);
+        texts.push(tls(store.s3mq(command)).run().failure(1));
     }
+    snapshot!(grouped(texts));
 }
 
 #[test]
@@ -128,6 +132,7 @@ fn insecure_prints_a_warning() {
     let place = result["run"]["store"].as_str().unwrap();
     bench.check(place.ends_with(", certificates not checked"), place);
     bench.check(bench.stdout.lines().next().unwrap().contains("certificates not checked"), "the first line");
+    snapshot!([lines_with(&bench.stderr, "--insecure")]);
 }
 
 #[test]
@@ -135,47 +140,44 @@ fn a_certificate_for_another_host_is_rejected() {
     let store = Store::start();
     let endpoint = tls_door_on("127.0.0.2", store.endpoint());
     let check = store.s3mq("check").env("MINIO_S3_ENDPOINT", &endpoint).env("S3MQ_CA_CERT", AUTHORITY);
-    check.run().exits(1).complains(&["does not answer", "certificate was issued for a different host name"]);
+    snapshot!([check.run().failure(1)]);
 }
 
 #[test]
 fn invalid_certificate_options_are_refused() {
     let store = Store::start();
     let check = |arguments: &str| store.s3mq(&format!("check {arguments}"));
-    check("--insecure").run().refuses(&["--insecure", "https://"]);
-    check("--ca-cert").arg(AUTHORITY).run().refuses(&["--ca-cert", "https://"]);
-    let https = |arguments: &str| check(&format!("{arguments} --endpoint https://127.0.0.1:1"));
-    https("--ca-cert none.pem").run().refuses(&["--ca-cert none.pem"]);
-    https("").arg("--ca-cert").arg(concat!(env!("CARGO_MANIFEST_DIR"), "/LICENSE")).run().refuses(&[
-        "--ca-cert ",
-        "LICENSE: ",
-        "no certificate",
-    ]);
-    https("--insecure").arg("--ca-cert").arg(AUTHORITY).run().refuses(&["--insecure", "--ca-cert"]);
+    let mut texts =
+        vec![check("--insecure").run().refusal(), check("--ca-cert").arg(AUTHORITY).run().refusal()];
+    let https = |arguments: &str| check(&format!("{arguments} --endpoint https://{}", closed_address()));
+    texts.push(https("--ca-cert none.pem").run().refusal());
+    texts.push(
+        https("").arg("--ca-cert").arg(concat!(env!("CARGO_MANIFEST_DIR"), "/LICENSE")).run().refusal(),
+    );
+    texts.push(https("--insecure").arg("--ca-cert").arg(AUTHORITY).run().refusal());
     for flag in ["--insecure", "--ca-cert=x"] {
-        crate::support::harness::s3mq(BENCH).arg(flag).run().refuses(&[&flag[..8], "embedded"]);
+        texts.push(s3mq(BENCH).arg(flag).run().refusal());
     }
+    snapshot!(grouped(texts));
 }
 
 #[test]
 fn the_other_scheme_is_suggested() {
+    let mut texts = Vec::new();
     let store = Store::start();
     let plain = store.endpoint();
     let tls = tls_door(plain);
     for command in ["check", "consumer --lake-path queue", BENCH] {
         let https = plain.replace("http://", "https://");
-        store.s3mq(command).env("MINIO_S3_ENDPOINT", &https).run().exits(1).complains(&["is it http://?"]);
+        texts.push(store.s3mq(command).env("MINIO_S3_ENDPOINT", &https).run().failure(1));
         let http = tls.replace("https://", "http://");
-        store.s3mq(command).env("MINIO_S3_ENDPOINT", &http).run().exits(1).complains(&["is it https://?"]);
+        texts.push(store.s3mq(command).env("MINIO_S3_ENDPOINT", &http).run().failure(1));
     }
-    // Without a preflight too.
+    // Without a preflight too. The cases that wait for the stall timeout are system tests.
     let role = |endpoint: &str| {
-        let role =
-            "producer --lake-path queue --rate 1 --messages 1 --no-preflight --stall-timeout-seconds 2";
+        let role = "producer --lake-path queue --rate 1 --messages 1 --no-preflight";
         store.s3mq(role).env("MINIO_S3_ENDPOINT", endpoint).run()
     };
-    role(&plain.replace("http://", "https://")).exits(1).complains(&["is it http://?"]);
-    role(&tls.replace("https://", "http://")).exits(1).complains(&["is it https://?"]);
     // The wordings of Go's servers, nginx and Apache.
     for body in [
         "Client sent an HTTP request to an HTTPS server.\n",
@@ -184,20 +186,22 @@ fn the_other_scheme_is_suggested() {
     ] {
         let gateway = Gateway::alone(move |_| answer("400 Bad Request", "", body));
         let check = store.s3mq("check").env("MINIO_S3_ENDPOINT", &gateway.endpoint());
-        check.run().exits(1).complains(&["is it https://?"]);
-        role(&gateway.endpoint()).exits(1).complains(&["is it https://?"]);
+        texts.push(check.run().failure(1));
+        texts.push(role(&gateway.endpoint()).failure(1));
     }
+    snapshot!(grouped(texts));
 }
 
 #[test]
 fn a_non_s3_server_is_diagnosed() {
+    let mut texts = Vec::new();
     for status in ["200 OK", "404 Not Found"] {
         let headers = "Content-Type: text/html\r\n";
         let gateway = Gateway::alone(move |_| answer(status, headers, "<html><body>Welcome</body></html>"));
         let check = Store::start().s3mq("check").env("MINIO_S3_ENDPOINT", &gateway.endpoint()).run();
-        let words = ["is not an S3 server", &status[..3], "text/html", "check the endpoint"];
-        check.exits(1).complains(&words);
+        texts.push(check.failure(1));
     }
+    snapshot!(grouped(texts));
 }
 
 /// A password that was put into an endpoint by mistake.
@@ -221,12 +225,13 @@ fn another_region_is_said() {
     );
     let gateway = Gateway::alone(move |_| answer("301 Moved Permanently", "", ""));
     let check = store.s3mq("check").env("MINIO_S3_ENDPOINT", &gateway.endpoint());
-    check.run().exits(1).complains(&["301", "doesn't say where to", "--region"]);
+    let mut texts = vec![check.run().failure(1)];
     for refused in [malformed, moved] {
         let gateway = Gateway::alone(move |_| refused.clone());
         let check = store.s3mq("check").env("MINIO_S3_ENDPOINT", &gateway.endpoint());
-        check.run().exits(1).complains(&["another region", "eu-west-1", "--region"]);
+        texts.push(check.run().failure(1));
     }
+    snapshot!(grouped(texts));
 }
 
 /// Whatever the environment has for other programs: all requests go to the endpoint that was given, and a commit
@@ -283,31 +288,19 @@ fn the_environment_cannot_redirect_requests_or_weaken_commits() {
     let s3 = s3.env("AWS_S3_ACCESS_KEY", ACCESS_KEY).env("AWS_S3_SECRET_ACCESS_KEY", SECRET_KEY);
     lead_astray(s3).run().exits(0);
 
+    let is_commit = |head: &String| {
+        let line = head.lines().next().unwrap();
+        line.starts_with("PUT ") && line.contains("/_delta_log/") && line.contains(".json ")
+    };
+    // On a busy machine the commands above commit less often, so a producer makes up the number.
+    let producer = store.s3mq("producer --lake-path more --rate 100 --duration 1h --commit-interval 10ms");
+    let _producer = lead_astray(producer.env("MINIO_S3_ENDPOINT", &endpoint)).spawn();
+    let commits = wait_for("more than 20 commits", || {
+        Some(Vec::from_iter(gateway.heads().into_iter().filter(is_commit)))
+            .filter(|commits| commits.len() > 20)
+    });
     assert!(elsewhere.accept().is_err(), "a request went elsewhere");
-    let heads = gateway.heads();
-    let commits: Vec<_> = heads
-        .iter()
-        .filter(|head| {
-            let line = head.lines().next().unwrap();
-            line.starts_with("PUT ") && line.contains("/_delta_log/") && line.contains(".json ")
-        })
-        .collect();
-    assert!(commits.len() > 20, "{} commits", commits.len());
     for head in commits {
         assert!(head.to_lowercase().contains("\r\nif-none-match: *\r\n"), "{head}");
-    }
-}
-
-/// A table that is created on a store that never answers (delta-rs once tried for hours).
-#[test]
-fn without_a_preflight_a_role_ends_within_its_deadlines_too() {
-    for command in ["producer --lake-path queue --rate 1 --messages 1", "consumer --lake-path queue"] {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let endpoint = format!("http://{}", listener.local_addr().unwrap());
-        let deadlines =
-            "--no-preflight --request-timeout-seconds 1 --retry-timeout-seconds 2 --stall-timeout-seconds 3";
-        let command =
-            Store::start().s3mq(&format!("{command} {deadlines}")).env("MINIO_S3_ENDPOINT", &endpoint);
-        command.run().exits(1);
     }
 }

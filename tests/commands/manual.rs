@@ -8,17 +8,25 @@ use crate::support::store::{Store, VARIABLES};
 const COMMANDS: [&str; 7] = ["bench", "producer", "consumer", "serve", "check", "preload", "maintain"];
 
 #[test]
-fn the_version_names_its_commit() {
-    let finished = s3mq("--version").run();
-    finished.exits(0);
-    let commit = finished
-        .stdout
-        .trim()
-        .strip_prefix("s3mq ")
-        .and_then(|text| text.split_once(" (")?.1.strip_suffix(')'));
-    let known =
-        commit.is_some_and(|commit| commit.len() >= 7 && commit.chars().all(|c| c.is_ascii_hexdigit()));
-    finished.check(known || commit == Some("unknown commit"), "no commit is named");
+fn the_version_and_the_results_say_how_the_binary_was_built() {
+    let printed = s3mq("--version").run();
+    let version = printed.exits(0).stdout.trim_end().strip_prefix("s3mq ").unwrap();
+    let bench = s3mq("bench --rate 100 --duration 100ms --commit-interval 50ms --quiet").run();
+    let run = &bench.exits(0).result(100)["run"];
+    assert_eq!(run["version"], version);
+
+    let (number, build) = version.strip_suffix(')').unwrap().split_once(" (").unwrap();
+    assert_eq!(number, env!("CARGO_PKG_VERSION"));
+    if env!("S3MQ_BUILD_PROFILE") == "debug" {
+        assert_eq!(build, "debug build");
+        assert_eq!(run["build_profile"], "debug");
+    } else {
+        // Only a build that isn't fully optimized names its level after the commit.
+        let (commit, profile) = build.split_once(", ").unwrap_or((build, "release"));
+        let is_known = commit.len() >= 7 && commit.chars().all(|c| c.is_ascii_hexdigit());
+        printed.check(is_known || commit == "unknown commit", "no commit is named");
+        assert_eq!(run["build_profile"], profile);
+    }
 }
 
 #[test]
@@ -108,5 +116,6 @@ fn a_server_says_how_to_reach_it_and_ends_when_asked_to() {
 fn a_server_on_a_taken_port_says_so() {
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
-    s3mq("serve --listen").arg(&address).run().exits(1).complains(&[&address]);
+    let server = s3mq("serve --listen").arg(&address).run();
+    snapshot!([server.check(server.stderr.contains(&address), "the address").failure(1)]);
 }

@@ -11,6 +11,7 @@ const BENCH: &str = "bench --range-start 200 --range-step 200 --seconds-to-strea
 /// states the settings of its run.
 #[test]
 fn logs_that_do_not_go_together_are_refused() {
+    let mut texts = Vec::new();
     let bench = s3mq(&format!("{BENCH} --range-end 400 --autocommit-duration-ms 50")).run();
     bench.exits(0);
     let merge = |logs: &str| s3mq(&format!("merge {logs}")).in_directory_of(&bench).run();
@@ -20,32 +21,33 @@ fn logs_that_do_not_go_together_are_refused() {
     fs::copy(bench.path(one), bench.path("copy.hlog")).unwrap();
     symlink(bench.path(one), bench.path("link.hlog")).unwrap();
     for again in [one, "copy.hlog", "link.hlog"] {
-        merge(&format!("{one} {two} {again}")).exits(2).complains(&[one, again, "the same log"]);
+        texts.push(merge(&format!("{one} {two} {again}")).failure(2));
     }
 
     let unlike = [
-        ("--autocommit-duration-ms 50 --message-size 100", "message_bytes"),
-        ("--autocommit-duration-ms 40", "autocommit_duration_ms"),
-        ("--autocommit-duration-ms 50 --store-model minio-lan", "store_server"),
-        ("--autocommit-duration-ms 50 --poll fixed", "poll"),
+        "--autocommit-duration-ms 50 --message-size 100",
+        "--autocommit-duration-ms 40",
+        "--autocommit-duration-ms 50 --store-model minio-lan",
+        "--autocommit-duration-ms 50 --poll fixed",
     ];
-    let others =
-        unlike.map(|(options, named)| (s3mq(&format!("{BENCH} --range-end 200 {options}")).spawn(), named));
-    for (other, named) in others {
+    let others = unlike.map(|options| s3mq(&format!("{BENCH} --range-end 200 {options}")).spawn());
+    for other in others {
         let other = other.finish();
         other.exits(0);
         fs::copy(other.path("benchmark-results/200.hlog"), bench.path("other.hlog")).unwrap();
-        merge(&format!("{one} other.hlog")).exits(2).complains(&["200.hlog", "other.hlog", named]);
+        texts.push(merge(&format!("{one} other.hlog")).failure(2));
     }
 
     let text = bench.read(one);
     fs::write(bench.path("foreign.hlog"), text.replace("microseconds", "nanoseconds")).unwrap();
-    merge(&format!("{two} foreign.hlog")).exits(2).complains(&["foreign.hlog", "microseconds"]);
+    texts.push(merge(&format!("{two} foreign.hlog")).failure(2));
 
     // A log of an older release, which doesn't describe its run.
     let old: String = text.split_inclusive('\n').filter(|line| !line.starts_with("#[run: ")).collect();
     fs::write(bench.path("old.hlog"), old).unwrap();
     let merged = merge(&format!("{two} old.hlog"));
-    merged.exits(0).check(merged.stderr.starts_with("warning: old.hlog "), "no warning");
-    merge("old.hlog").exits(0).check(merge("old.hlog").stderr.is_empty(), "a log alone goes with itself");
+    texts.push(merged.exits(0).errors());
+    let alone = merge("old.hlog");
+    alone.exits(0).check(alone.stderr.is_empty(), "a log alone goes with itself");
+    snapshot!(texts);
 }

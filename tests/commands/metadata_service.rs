@@ -39,7 +39,7 @@ fn static_keys_never_query_the_metadata_service() {
     let store = Store::start();
     let (endpoint, came) = service();
     for command in [
-        "check",
+        "check --round-trips 1",
         "producer --lake-path queue --rate max --messages 10",
         "consumer --lake-path queue",
         "checkpoint --lake-path queue --at-version 1",

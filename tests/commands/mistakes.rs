@@ -2,8 +2,8 @@
 
 use rustix::process::Signal;
 
+use crate::support::excerpts::{grouped, lines_with};
 use crate::support::harness::{Finished, s3mq};
-use crate::support::store::Store;
 
 #[test]
 fn a_variable_may_have_either_name_of_its_option() {
@@ -27,31 +27,31 @@ fn plan_with_file(text: &str) -> Finished {
 
 #[test]
 fn a_typo_gets_the_name_that_was_meant() {
-    s3mq("bnech").run().refuses(&["'bench'"]);
-    s3mq("plan --rate 10 --durration 5s").run().refuses(&["'--duration'"]);
-    s3mq("plan --rate 10 --comit_interval=5s").run().refuses(&["'--commit-interval'"]);
-    s3mq("plan --rate 10 --s3-backend embeded").run().refuses(&["'embedded'"]);
-    plan_with_file("comit-interval = '1s'").exits(2).complains(&["did you mean `commit-interval`?"]);
+    snapshot!([
+        s3mq("bnech").run().refusal(),
+        s3mq("plan --rate 10 --durration 5s").run().refusal(),
+        s3mq("plan --rate 10 --comit_interval=5s").run().refusal(),
+        s3mq("plan --rate 10 --s3-backend embeded").run().refusal(),
+        plan_with_file("comit-interval = '1s'").failure(2)
+    ]);
 }
 
 #[test]
 fn an_ignored_variable_is_named() {
-    for (variables, warning) in [
-        (&["S3MQ_DURRATION"][..], "S3MQ_DURRATION is ignored; did you mean S3MQ_DURATION?"),
-        (
-            &["S3MQ_DURATION", "S3MQ_SECONDS_TO_STREAM"],
-            "S3MQ_DURATION is ignored, since S3MQ_SECONDS_TO_STREAM",
-        ),
-        (&["S3MQ_DURATION", "S3MQ_PRODUCER_ID", "S3MQ_OF_ANOTHER_PROGRAM"], ""),
-    ] {
-        let plan = variables.iter().fold(s3mq("plan --rate 10"), |plan, name| plan.env(name, "300")).run();
-        plan.exits(0).check(plan.stderr.contains(warning), warning);
-        plan.check(plan.stderr.is_empty() == warning.is_empty(), "a needless warning");
-    }
+    let plan = |variables: &[&str]| {
+        variables.iter().fold(s3mq("plan --rate 10"), |plan, name| plan.env(name, "300")).run()
+    };
+    snapshot!([
+        plan(&["S3MQ_DURRATION"]).exits(0).errors(),
+        plan(&["S3MQ_DURATION", "S3MQ_SECONDS_TO_STREAM"]).exits(0).errors(),
+    ]);
+    let silent = plan(&["S3MQ_DURATION", "S3MQ_PRODUCER_ID", "S3MQ_OF_ANOTHER_PROGRAM"]);
+    silent.exits(0).check(silent.stderr.is_empty(), "a needless warning");
 }
 
 #[test]
 fn a_commit_interval_that_could_be_seconds_is_named_with_its_unit() {
+    let mut texts = Vec::new();
     for (plan, is_doubtful) in [
         (s3mq("plan --rate 10 --commit-interval 1").run(), true),
         (s3mq("plan --rate 10 --commit_interval=1").run(), true),
@@ -64,29 +64,16 @@ fn a_commit_interval_that_could_be_seconds_is_named_with_its_unit() {
         (s3mq("plan --rate 10 --commit-interval 1ms").run(), false),
         (s3mq("plan --rate 10 --commit-interval 500").run(), false),
     ] {
-        plan.exits(0)
-            .check(plan.stderr.matches("has no unit").count() == usize::from(is_doubtful), "warnings");
+        plan.exits(0).check(plan.complaints().len() == usize::from(is_doubtful), "warnings");
+        texts.push(plan.errors());
     }
+    snapshot!(grouped(texts));
 }
 
 #[test]
 fn an_objective_that_the_commit_interval_rules_out_is_named_before_the_run() {
     let mut bench = s3mq("bench --rate 100 --slo p99<500ms").spawn();
-    bench.wait_for_warning("will probably miss 'p99 < 500 ms'");
+    bench.wait_for_warning("p99 < 500 ms");
     bench.signal(Signal::KILL);
-    let bench = bench.finish();
-    bench.check(bench.stderr.contains("give a shorter --commit-interval"), "no remedy");
-}
-
-#[test]
-fn a_consumer_says_that_it_measures_an_earlier_run() {
-    let store = Store::start();
-    let mut first = store.s3mq("consumer --lake-path used").spawn();
-    first.wait_for_event("ready", |_| true);
-    store.s3mq("producer --lake-path used --rate 100 --duration 3s").run().exits(0);
-    for (consumer, warnings) in [(first.finish(), 0), (store.s3mq("consumer --lake-path used").run(), 1)] {
-        consumer
-            .exits(0)
-            .check(consumer.stderr.matches("older than this consumer").count() == warnings, "warnings");
-    }
+    snapshot!([lines_with(&bench.finish().stderr, "p99 < 500 ms")]);
 }

@@ -1,14 +1,17 @@
 //! Where results go, and what happens if their directory is full, gone, or not empty.
 
 use std::fs;
+use std::sync::{Arc, OnceLock};
 
-use rustix::process::{Pid, Resource, Rlimit, Signal, prlimit};
+use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
+use crate::support::gateway::Gateway;
 use crate::support::harness::{Finished, Running, s3mq};
 use crate::support::processes::{Process, children, wait_for};
+use crate::support::snapshots::masked;
 use crate::support::store::Store;
 
-const SWEEP: &str = "bench --range-start 200 --range-end 400 --range-step 200 --seconds-to-stream 3 \
+const SWEEP: &str = "bench --range-start 200 --range-end 400 --range-step 200 --seconds-to-stream 1 \
                      --autocommit-duration-ms 100 --warmup-seconds 0 --quiet";
 const RATE: &str = "bench --range-start 200 --range-end 200 --range-step 1 --seconds-to-stream 1 \
                     --autocommit-duration-ms 100 --quiet";
@@ -19,15 +22,33 @@ fn fill_disk(pid: u32) {
     prlimit(Pid::from_raw(pid as i32), Resource::Fsize, nothing).unwrap();
 }
 
-/// A sweep whose first rate is finished, and its second rate's consumer.
-fn in_the_second_rate() -> (Running, Process) {
-    let bench = s3mq(SWEEP).spawn();
-    let consumer = wait_for("the second consumer", || {
-        let is_it = |child: &Process| child.command.contains(" consumer ") && child.command.contains("/400 ");
-        children(bench.pid()).into_iter().find(is_it)
+/// Runs a sweep, and calls `disturb` with the bench and its consumer during the second rate. The rate can't end before
+/// that, because a gateway holds its data files back.
+fn disturbed_in_the_second_rate(disturb: impl FnOnce(&Running, Process)) -> Finished {
+    let is_held =
+        |head: &str| head.starts_with("PUT ") && head.contains("/400/") && head.contains(".parquet");
+    let (store, disturbed) = (Store::start(), Arc::new(OnceLock::new()));
+    let gate = disturbed.clone();
+    let gateway = Gateway::before(store.endpoint(), move |head| {
+        if is_held(head) {
+            gate.wait();
+        }
+        None
     });
-    bench.wait_for_rows("benchmark-results/400.csv");
-    (bench, consumer)
+    let bench = store.s3mq(SWEEP).env("MINIO_S3_ENDPOINT", &gateway.endpoint()).spawn();
+    wait_for("a data file of the second rate", || gateway.heads().into_iter().find(|head| is_held(head)));
+    let consumer = wait_for("the second consumer", || {
+        children(bench.pid()).into_iter().find(|child| child.command.contains(" consumer "))
+    });
+    disturb(&bench, consumer);
+    disturbed.set(()).unwrap();
+    bench.finish()
+}
+
+/// The error of a disturbed sweep. Any file of the rate may be the first that can't be written.
+#[track_caller]
+fn write_error(finished: &Finished) -> String {
+    masked(&finished.failure(1), r"400\.[a-z.]+", "400.[KIND]")
 }
 
 #[track_caller]
@@ -45,10 +66,8 @@ fn the_first_rate_is_whole_and_alone(finished: &Finished) {
 
 #[test]
 fn a_disk_that_is_full_for_the_consumer_ends_the_bench() {
-    let (bench, consumer) = in_the_second_rate();
-    fill_disk(consumer.pid);
-    let finished = bench.finish();
-    finished.exits(1).complains(&["rate 400", "consumer", "cannot write results", "400.", "File too large"]);
+    let finished = disturbed_in_the_second_rate(|_, consumer| fill_disk(consumer.pid));
+    snapshot!([write_error(&finished)]);
     the_first_rate_is_whole_and_alone(&finished);
     finished
         .check(finished.files().iter().any(|name| name.ends_with("400.csv.partial")), "nothing is partial");
@@ -56,25 +75,23 @@ fn a_disk_that_is_full_for_the_consumer_ends_the_bench() {
 
 #[test]
 fn a_disk_that_is_full_for_the_bench_ends_it() {
-    let (bench, _) = in_the_second_rate();
-    fill_disk(bench.pid());
-    let finished = bench.finish();
-    finished.exits(1).complains(&["cannot write results", "400.", "File too large"]);
+    let finished = disturbed_in_the_second_rate(|bench, _| fill_disk(bench.pid()));
+    snapshot!([write_error(&finished)]);
     the_first_rate_is_whole_and_alone(&finished);
 }
 
 #[test]
 fn results_that_are_gone_in_the_middle_of_a_run_end_it() {
-    let (bench, _) = in_the_second_rate();
-    fs::remove_dir_all(bench.path("benchmark-results")).unwrap();
-    let finished = bench.finish();
-    finished.exits(1).complains(&["cannot write results", "400.", "No such file"]);
+    let finished =
+        disturbed_in_the_second_rate(|bench, _| fs::remove_dir_all(bench.path("benchmark-results")).unwrap());
+    snapshot!([write_error(&finished)]);
 }
 
 #[test]
 fn unwritable_stdout_is_a_failure() {
+    let mut texts = Vec::new();
     let store = Store::start();
-    store.s3mq("producer --lake-path full --rate max --messages 5").run().exits(0);
+    store.s3mq("producer --lake-path full --rate max --messages 5 --commit-interval 1h").run().exits(0);
     for command in [
         RATE,
         "check --round-trips 1",
@@ -82,11 +99,12 @@ fn unwritable_stdout_is_a_failure() {
         "producer --lake-path other --rate max --messages 1",
     ] {
         let finished = store.s3mq(command).stdout_to("/dev/full").run();
-        finished.exits(1).complains(&["standard output could not be written"]);
+        texts.push(finished.failure(1));
     }
     // The command's own failure is reported instead, since it says more.
     let finished = store.s3mq("consumer --lake-path full --expected-messages 9 --drain-timeout-seconds 0.1");
-    finished.stdout_to("/dev/full").run().exits(1).complains(&["--drain-timeout-seconds"]);
+    texts.push(finished.stdout_to("/dev/full").run().failure(1));
+    snapshot!(texts);
 }
 
 #[test]
@@ -113,37 +131,11 @@ fn a_sweep_does_not_mix_its_results_with_those_of_an_earlier_one() {
 }
 
 #[test]
-fn a_bench_that_ends_early_leaves_nothing_in_the_store() {
-    let store = Store::start();
-    for (signal, code) in [(Signal::INT, 130), (Signal::KILL, 1)] {
-        let bench = store.s3mq(SWEEP).spawn();
-        let producer = wait_for("the producer", || {
-            children(bench.pid()).into_iter().find(|child| child.command.contains(" producer "))
-        });
-        wait_for("data", || store.keys().iter().any(|key| key.ends_with(".parquet")).then_some(()));
-        match signal {
-            Signal::INT => bench.signal(signal),
-            _ => producer.signal(signal),
-        }
-        bench.finish().exits(code);
-        assert_eq!(store.keys(), Vec::<String>::new());
-    }
-    // With `--keep-data`, the data stays.
-    let bench = store.s3mq(SWEEP).arg("--keep-data").spawn();
-    wait_for("data", || store.keys().iter().any(|key| key.ends_with(".parquet")).then_some(()));
-    bench.signal(Signal::INT);
-    bench.finish().exits(130);
-    assert!(store.keys().iter().any(|key| key.ends_with(".parquet")));
-}
-
-#[test]
 fn help_that_can_not_be_written_is_a_failure() {
+    let mut texts = Vec::new();
     for command in ["--help", "--version", "bench --help", "help bench"] {
-        s3mq(command)
-            .stdout_to("/dev/full")
-            .run()
-            .exits(1)
-            .complains(&["standard output could not be written"]);
+        texts.push(s3mq(command).stdout_to("/dev/full").run().failure(1));
         s3mq(command).run().exits(0);
     }
+    snapshot!(texts);
 }

@@ -3,12 +3,14 @@
 use std::collections::HashSet;
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use object_store::ObjectStoreExt;
 use serde_json::Value;
 
+use crate::support::excerpts::grouped;
 use crate::support::harness::{S3mq, files_below, s3mq};
+use crate::support::releases::{RELEASES, json, released, with_results};
 use crate::support::store::{ACCESS_KEY, SECRET_KEY, Store};
 use s3mq_queue::storage;
 
@@ -27,43 +29,10 @@ mod programs {
     #[path = "4ea5684/examples/subscription.rs"] mod fourth_subscription;
     #[path = "4ea5684/types.rs"] mod fourth_types;
     #[path = "a9120da/types.rs"] mod fifth_types;
+    #[path = "1fa03e05/types.rs"] mod sixth_types;
 }
 
-const RELEASES: [&str; 5] = ["4b0107a", "47941dd", "1f31d85", "4ea5684", "a9120da"];
 const SHORT_BENCH: &str = "bench --rate 100 --seconds-to-stream 1 --autocommit-duration-ms 100 --quiet";
-
-fn released(release: &str, name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(release).join(name)
-}
-
-fn json(file: &Path) -> Value {
-    serde_json::from_slice(&fs::read(file).unwrap()).unwrap()
-}
-
-fn edit(file: &Path, change: impl FnOnce(&mut Value)) {
-    let mut result = json(file);
-    change(&mut result);
-    fs::write(file, result.to_string()).unwrap();
-}
-
-/// A command that finds the results of each release in a directory of its name, as if made on this machine and profile.
-fn with_results(arguments: &str) -> S3mq {
-    let command = s3mq(arguments);
-    for release in RELEASES {
-        let (from, to) = (released(release, "results"), command.path(release));
-        fs::create_dir(&to).unwrap();
-        for name in files_below(&from) {
-            fs::copy(from.join(&name), to.join(&name)).unwrap();
-        }
-        edit(&to.join("100.json"), |file| {
-            file["run"]["machine"] = serde_json::to_value(s3mq::machine::Machine::this()).unwrap();
-            if let Some(profile) = file["run"].get_mut("build_profile") {
-                *profile = env!("S3MQ_BUILD_PROFILE").into();
-            }
-        });
-    }
-    command
-}
 
 /// A store that has the tables of a release under the names of their directories.
 fn with_table(release: &str) -> Store {
@@ -110,11 +79,12 @@ fn earlier_options_of_a_consumer_take_effect() {
     let variables = || consumer().env("S3MQ_RAW_OUTPUT", "a").env("S3MQ_HLOG_OUTPUT", "b");
     assert_eq!(files(variables()), ["a", "b"]);
     assert_eq!(files(variables().env("S3MQ_RAW_OUTPUT", "true").env("S3MQ_HLOG_OUTPUT_PATH", "c")), ["c"]);
-    consumer().env("S3MQ_PERMITS", "0").run().refuses(&["--max-inflight-messages"]);
+    snapshot!([consumer().env("S3MQ_PERMITS", "0").run().refusal()]);
 }
 
 #[test]
 fn delays_are_fault_rules_after_those_of_the_file() {
+    let mut texts = Vec::new();
     let bench = s3mq(SHORT_BENCH).delaying("method = 'LIST'\ndelay_ms = 1");
     let bench = bench.env("S3MQ_DELAY", "commit-put=1500us,list=0s,data-get=1ms").run();
     let file = json(&bench.exits(0).path("benchmark-results/100.json"));
@@ -128,16 +98,15 @@ fn delays_are_fault_rules_after_those_of_the_file() {
     let faults = &file["result"]["faults"];
     bench.check([1, 2].iter().all(|&rule| faults[rule]["fired"].as_u64() > Some(0)), faults);
 
-    for (delay, words) in
-        [("list", "KIND=DURATION"), ("put=1s", "no kind"), ("list=61s", "60s"), ("list=1s,list=2s", "twice")]
-    {
-        s3mq("serve --delay").arg(delay).run().refuses(&["--delay", words]);
+    for delay in ["list", "put=1s", "list=61s", "list=1s,list=2s"] {
+        texts.push(s3mq("serve --delay").arg(delay).run().refusal());
     }
+    snapshot!(grouped(texts));
 }
 
 #[test]
 fn layers_runs_its_program_or_says_how_to_get_it() {
-    s3mq("layers --rate 5 --help").env("PATH", ".").run().refuses(&["s3mq-layers", "cargo install"]);
+    snapshot!([s3mq("layers --rate 5 --help").env("PATH", ".").run().refusal()]);
     // In place of the program, a shell that exits with its argument.
     let installed = s3mq("layers").args(["-c", "exit $1", "--help", "7"]).env("PATH", ".");
     symlink("/bin/bash", installed.path("s3mq-layers")).unwrap();
@@ -184,10 +153,10 @@ fn released_fields_and_columns_are_written() {
 
 #[test]
 fn released_results_are_reported_compared_and_merged() {
-    let report = with_results("report 4b0107a 47941dd 1f31d85 4ea5684 a9120da").run();
-    // The verdicts of the last two releases are tentative.
+    let report = with_results("report").args(RELEASES).run();
+    // From the fourth release on, the verdicts are tentative.
     let cells = ["  sustained", "  undecided"].map(|cell| report.stdout.matches(cell).count());
-    report.exits(0).check(cells == [RELEASES.len() - 2, 2], "the answers");
+    report.exits(0).check(cells == [3, RELEASES.len() - 3], "the answers");
     let page = report.read("report.html");
     report.check(page.contains("<summary>100 messages/s: sustained</summary>"), "one verdict for all");
     report.check(page.contains("begun unknown"), "when the first began");
@@ -195,7 +164,7 @@ fn released_results_are_reported_compared_and_merged() {
         page.matches("<td>unknown</td>").count() == 2,
         "its stage `queued` and its throttled requests",
     );
-    with_results("compare 4b0107a 47941dd,1f31d85,4ea5684,a9120da").run().exits(0);
+    with_results("compare 4b0107a").arg(RELEASES[1..].join(",")).run().exits(0);
     let merged = with_results("merge 4b0107a/100.hlog 47941dd/100.hlog").run();
     merged.exits(0).check(merged.stdout.contains(" 470 "), "the messages of both");
 }
@@ -206,35 +175,8 @@ fn the_reference_results_are_reported() {
 }
 
 #[test]
-fn released_results_are_a_baseline() {
-    let bench = with_results(
-        "bench --rate 100 --seconds-to-stream 3 --quiet --baseline 4b0107a,47941dd,1f31d85,4ea5684,a9120da",
-    )
-    .run();
-    bench.exits(0);
-    for release in &RELEASES[1..] {
-        let merge = s3mq(&format!("merge {release}/100.hlog benchmark-results/100.hlog"));
-        merge.in_directory_of(&bench).run().exits(0);
-        s3mq(&format!("compare {release} benchmark-results")).in_directory_of(&bench).run().exits(0);
-    }
-}
-
-#[test]
-fn a_released_sweep_is_resumed() {
-    for release in RELEASES {
-        let sweep = "bench --range-start 100 --range-end 200 --range-step 100 --seconds-to-stream 3 --quiet";
-        let resume = || with_results(sweep).args(["--resume", "--output-dir", release]);
-        resume().arg("--consumers=2").run().exits(2).complains(&["another `consumers`"]);
-        let resumed = resume().run();
-        resumed.exits(0).check(resumed.stdout.contains("1 rates are finished, 1 are left"), "what is kept");
-        let report = s3mq("report --markdown").arg(release).in_directory_of(&resumed).run();
-        report.exits(0).check(report.stderr.contains("differ in `version`"), "the note");
-        report.check(["\n| 100 |", "\n| 200 |"].iter().all(|row| report.stdout.contains(row)), "one sweep");
-    }
-}
-
-#[test]
 fn a_newer_format_is_refused_by_name() {
+    let mut texts = Vec::new();
     for arguments in [
         "report 47941dd",
         "compare 4b0107a 47941dd",
@@ -244,8 +186,9 @@ fn a_newer_format_is_refused_by_name() {
         let command = with_results(arguments);
         fs::write(command.path("47941dd/100.json"), r#"{"format_version":99}"#).unwrap();
         fs::write(command.path("newer.hlog"), r#"#[run: {"format_version":99}]"#).unwrap();
-        command.run().exits(2).complains(&["format_version 99", "upgrade s3mq"]);
+        texts.push(command.run().failure(2));
     }
+    snapshot!(grouped(texts));
 }
 
 #[test]
@@ -261,30 +204,51 @@ fn released_tables_are_appended_to_and_read_whole() {
 
 #[test]
 fn released_subscriptions_go_on_where_they_were() {
-    for (release, name) in RELEASES[1..].iter().flat_map(|one| [(one, "exclusive"), (one, "key_shared")]) {
+    for release in &RELEASES[1..] {
         let store = with_table(release);
-        let of_it = |command: &str| store.s3mq(&format!("{command} --lake-path table --subscription {name}"));
-        let backlog = || {
-            let stats = of_it("stats --json").run();
-            serde_json::from_str::<Value>(&stats.exits(0).stdout).unwrap()["backlog"].take()
-        };
-        assert_eq!(backlog(), 50, "{release}: {name}");
-        let consumer = of_it("consumer --expected-messages 50").args(["--subscription-type", name]).run();
-        consumer.exits(0).check(consumer.event("consumed")["received"] == 50, name);
-        assert_eq!(backlog(), 0, "{release}: {name}");
+        for name in ["exclusive", "key_shared"] {
+            let of_it =
+                |command: &str| store.s3mq(&format!("{command} --lake-path table --subscription {name}"));
+            let backlog = || {
+                let stats = of_it("stats --json").run();
+                serde_json::from_str::<Value>(&stats.exits(0).stdout).unwrap()["backlog"].take()
+            };
+            assert_eq!(backlog(), 50, "{release}: {name}");
+            let consumer = of_it("consumer --expected-messages 50 --lease-seconds 60")
+                .args(["--subscription-type", name])
+                .run();
+            consumer.exits(0).check(consumer.event("consumed")["received"] == 50, name);
+            assert_eq!(backlog(), 0, "{release}: {name}");
+        }
     }
 }
 
 #[test]
 fn released_rows_are_appended_to_and_keep_their_subscription_and_dead_letter() {
-    let store = with_table("a9120da");
-    let numbers = |arguments: &str| {
-        let received = store.s3mq(&format!("receive --lake-path {arguments}")).run();
-        let rows = received.exits(0).stdout.lines().map(|line| line.parse::<Value>().unwrap());
-        rows.map(|row| row["n"].as_u64().unwrap()).collect::<Vec<_>>()
-    };
-    store.s3mq("send --lake-path rows").stdin_of("{\"n\":30}\n").run().exits(0);
-    assert_eq!(numbers("rows"), Vec::from_iter(0..=30));
-    assert_eq!(numbers("rows --subscription exclusive"), Vec::from_iter(10..=30));
-    assert_eq!(numbers("rows-dead-letter"), [3]);
+    for release in &RELEASES[4..] {
+        let store = with_table(release);
+        let numbers = |arguments: &str| {
+            let received = store.s3mq(&format!("receive --lake-path {arguments}")).run();
+            let rows = received.exits(0).stdout.lines().map(|line| line.parse::<Value>().unwrap());
+            rows.map(|row| row["n"].as_u64().unwrap()).collect::<Vec<_>>()
+        };
+        store.s3mq("send --lake-path rows").stdin_of("{\"n\":30}\n").run().exits(0);
+        assert_eq!(numbers("rows"), Vec::from_iter(0..=30));
+        assert_eq!(numbers("rows --subscription exclusive --lease-seconds 60"), Vec::from_iter(10..=30));
+        assert_eq!(numbers("rows-dead-letter"), [3]);
+    }
+}
+
+#[test]
+fn released_column_settings_apply_and_a_crashed_subscription_is_taken_over() {
+    let store = with_table("1fa03e05");
+    // Each value but the first fits only because of its column's setting.
+    let sent = r#"{"n":3,"at":1767225600,"fine":"2026-01-01T00:00:00.123456789Z","any":[1,true]}"#;
+    let stored = r#""at":"2026-01-01T00:00:00Z","fine":"2026-01-01T00:00:00.123456Z","any":"[1,true]""#;
+    store.s3mq("send --lake-path rows-settings").stdin_of(sent).run().exits(0);
+    for (options, first) in [("", 0), ("--subscription crashed --lease-seconds 60", 1)] {
+        let received = store.s3mq(&format!("receive --lake-path rows-settings {options}")).run();
+        let rows = (first..=3).map(|n| format!("{{\"n\":{n},{stored}}}\n"));
+        assert_eq!(received.exits(0).stdout, String::from_iter(rows));
+    }
 }

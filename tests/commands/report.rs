@@ -4,60 +4,14 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::support::harness::{EARLY, at_once, by, s3mq};
+use crate::support::benches::{PRODUCTION, headline, write_rows};
+use crate::support::harness::{by, s3mq};
+use crate::support::messages::LONG_LEASE;
 use crate::support::store::Store;
-
-const BENCH: &str = "bench --range-start 500 --range-end 1000 --range-step 500 --seconds-to-stream 2 \
-                     --autocommit-duration-ms 50 --quiet";
-
-fn headline(page: &str) -> &str {
-    page.split_once("<h1").and_then(|(_, rest)| rest.split_once("</h1>")).map_or("", |(headline, _)| headline)
-}
-
-#[test]
-fn a_report_has_the_answer_and_the_figures_of_the_results() {
-    let bench = s3mq(BENCH).args(["--broker-cost-per-month=400", "--slo=p50<60s", EARLY]).run();
-    bench.exits(0);
-    let report = s3mq("report -o page.html").in_directory_of(&bench).run();
-    report.exits(0).check(report.stdout.contains("p50 < 60 s at 1,000 messages/s"), "the answer");
-    let page = bench.read("page.html");
-    report.check(headline(&page).contains("p50 &lt; 60 s at 1,000 messages/s"), "the answer");
-    report.check(page == bench.read("benchmark-results/report.html"), "the bench wrote another report");
-    for words in [
-        "This is a test server",
-        "would cost a month",
-        "broker: $400",
-        "objective: p50 &lt; 60 s",
-        "floor of p50",
-        "in production, after a month",
-    ] {
-        report.check(page.contains(words), words);
-    }
-    for rate in ["500", "1000"] {
-        let result = bench.result(rate);
-        let p99_us = result["result"]["consumer"]["latency"]["p99_us"].as_f64().unwrap();
-        report.check(page.contains(&format!("{:.1}</td>", p99_us / 1e3)), format_args!("p99 of {rate}"));
-    }
-    report.check(!page.contains("src=") && !page.contains("href="), "it fetches something");
-    let markdown = s3mq("report --markdown benchmark-results").in_directory_of(&bench).run();
-    markdown.exits(0).check(markdown.stdout.contains("\n| 1000 | sustained | "), "a row");
-    markdown.check(markdown.stdout.contains("messages of 17 bytes, producers: 1"), "what it is of");
-
-    // With a second sweep, the report has both answers.
-    fs::create_dir(bench.path("other")).unwrap();
-    for name in ["500.json", "500.hlog", "500.intervals.csv"] {
-        fs::copy(bench.path(&format!("benchmark-results/{name}")), bench.path(&format!("other/{name}")))
-            .unwrap();
-    }
-    s3mq("report benchmark-results other").in_directory_of(&bench).run().exits(0);
-    let page = bench.read("report.html");
-    report
-        .check(headline(&page).contains("500 messages/s, each") && page.contains("other: p50"), "two sweeps");
-}
 
 #[test]
 fn external_text_is_escaped() {
-    let bench = s3mq(BENCH).run();
+    let bench = s3mq("bench --rate 500 --duration 0.5 --commit-interval 250ms --quiet").run();
     bench.exits(0);
     let file = "benchmark-results/500.json";
     let mut result = bench.json(file);
@@ -72,34 +26,30 @@ fn external_text_is_escaped() {
 
 #[test]
 fn a_directory_without_results_is_refused_on_one_line() {
-    s3mq("report nothing").run().exits(2).complains(&["nothing"]);
+    let mut texts = Vec::new();
+    texts.push(s3mq("report nothing").run().failure(2));
     let report = s3mq("report .");
     fs::write(report.path("100.json"), "{}").unwrap();
-    report.run().exits(2).complains(&["100.json", "no result of"]);
-    s3mq("report .").run().exits(2).complains(&["no results"]);
+    texts.push(report.run().failure(2));
+    texts.push(s3mq("report .").run().failure(2));
+    snapshot!(texts);
 }
 
 #[test]
 fn the_prices_are_those_of_the_store_and_of_its_encryption() {
-    let run = |store: &Store, variables: &[(&str, &str)], command: &str, words: &str| {
+    let run = |store: &Store, variables: &[(&str, &str)], command: &str| {
         let command = store.s3mq(&format!("{command} --rate 100 --duration 1s --commit-interval 100ms"));
         let run = variables.iter().fold(command, |command, (name, value)| command.env(name, value)).run();
         run.exits(0);
-        let page = fs::read_to_string(run.path("benchmark-results/report.html")).unwrap_or_default();
-        run.check(run.stdout.contains(words) || page.contains(words), words);
         run
     };
     let (plain, directory) = (Store::start(), Store::with("--bucket queue--use1-az4--x-s3"));
-    // Only a sustained rate has a cost.
-    let bench = &format!("bench {EARLY}");
-    run(&directory, &[], bench, "on S3 Express One Zone");
-    run(&directory, &[], "plan", "a month on S3 Express One Zone");
-    run(&directory, &[], "plan --prices s3-standard", "a month on S3 Standard");
+    snapshot!(["plan", "plan --prices s3-standard"].map(|plan| run(&directory, &[], plan).verdict()));
 
     let kms = [("AWS_SERVER_SIDE_ENCRYPTION", "aws:kms"), ("AWS_SSE_BUCKET_KEY_ENABLED", "true")];
-    run(&plain, &kms[..1], bench, "is for calls to KMS");
+
     let [without, with_key, with_calls] = [&[], &kms[..], &kms[..1]].map(|variables| {
-        let plan = run(&plain, variables, "plan --json", "usd_per_month");
+        let plan = run(&plain, variables, "plan --json");
         serde_json::from_str::<Value>(&plan.stdout).unwrap()["usd_per_month"][0].as_f64().unwrap()
     });
     // Twenty objects a second are written, and read.
@@ -107,12 +57,8 @@ fn the_prices_are_those_of_the_store_and_of_its_encryption() {
     assert!(without == with_key && (with_calls - without - calls).abs() < 0.01, "{with_key}, {with_calls}");
     // The members of a shared subscription each read the entries, and one of them a data file.
     let [without, with_calls] = [&[], &kms[..1]].map(|variables| {
-        let plan = run(
-            &plain,
-            variables,
-            "plan --json --subscription a --subscription-type shared --consumers 4",
-            "",
-        );
+        let plan =
+            run(&plain, variables, "plan --json --subscription a --subscription-type shared --consumers 4");
         serde_json::from_str::<Value>(&plan.stdout).unwrap()
     });
     let usd = |plan: &Value| plan["usd_per_month"][0].as_f64().unwrap();
@@ -132,18 +78,6 @@ fn a_price_file_replaces_the_assumptions_of_kafkas_estimate() {
         let between_zones = plan["kafka"]["between_zones_bytes_per_second"].as_f64().unwrap() / 1_048_576.0;
         assert_eq!(between_zones.round(), mib, "{plan}");
     }
-}
-
-#[test]
-fn a_profile_or_a_price_file_brings_kafka_into_the_answer() {
-    at_once(["", "--config topic.toml", "--prices kafka.toml"], |flags| {
-        let bench = s3mq(&format!("bench --rate 100 --duration 1s --commit-interval 100ms {EARLY} {flags}"));
-        fs::write(bench.path("topic.toml"), "kafka-replication-factor = 3").unwrap();
-        fs::write(bench.path("kafka.toml"), "[kafka]").unwrap();
-        let bench = bench.run();
-        let is_compared = bench.exits(0).said().contains("uncompressed, kept for a month");
-        bench.check(is_compared != flags.is_empty(), "whether Kafka is compared");
-    });
 }
 
 #[test]
@@ -172,7 +106,7 @@ fn a_report_beside_kafka_has_one_name_for_each_side_and_no_green_for_the_dearer(
     }
     let report = report.run();
     let page = report.exits(0).read("page.html");
-    report.check(headline(&page).contains("MinIO ") && headline(&page).contains("Kafka"), "the verdict");
+    snapshot!([headline(&page)]);
     for words in ["MinIO: stored", "MinIO over loopback"] {
         report.check(page.contains(words), words);
     }
@@ -187,38 +121,16 @@ fn a_report_beside_kafka_has_one_name_for_each_side_and_no_green_for_the_dearer(
 
 #[test]
 fn the_commands_for_production_work_as_pasted() {
-    let row = "{\"id\":1}\n";
-    at_once(
-        [("", "paid\n"), ("--schema schema.json --payload-file row.json", row)],
-        |(messages, printed)| {
-            let store = Store::start();
-            let options = "--keys 5 --subscription a --subscription-type key_shared --consumers 2 --data-compression zstd";
-            let bench = s3mq(&format!(
-                "bench --rate 100 --duration 1 --commit-interval 200ms --quiet {EARLY} {options} {messages}"
-            ));
-            fs::write(
-                bench.path("schema.json"),
-                r#"{"type":"struct","fields":[{"name":"id","type":"long"}]}"#,
-            )
-            .unwrap();
-            fs::write(bench.path("row.json"), row).unwrap();
-            let bench = bench.run();
-            let markdown = s3mq("report --markdown").in_directory_of(bench.exits(0)).run();
-            let commands = markdown
-                .exits(0)
-                .stdout
-                .lines()
-                .filter(|line| line.starts_with("    ") && line.contains("--lake-path"));
-            let commands = Vec::from_iter(commands.map(str::trim));
-            let page = bench.read("benchmark-results/report.html");
-            bench.check(page.contains(&commands.join("\n")), "the page has other commands");
-            let script =
-                format!("s3mq() {{ '{}' \"$@\"; }}\n{}", env!("CARGO_BIN_EXE_s3mq"), commands.join("\n"));
-            let shell = by(&["sh", "-ec", &script], "").in_directory_of(&bench);
-            let pasted = store.variables().fold(shell, |shell, (name, value)| shell.env(name, value)).run();
-            pasted.exits(0).check(pasted.stdout == printed, "not the message without its key");
-        },
-    );
+    for case in PRODUCTION {
+        let store = Store::start();
+        let script = format!("s3mq() {{ '{}' \"$@\"; }}\n{}", crate::PROGRAM, case.commands.join("\n"));
+        // The last command is the subscriber.
+        let script = format!("{script} {LONG_LEASE}");
+        let shell = store.reached_by(by(&["sh", "-ec", &script], ""));
+        write_rows(&shell);
+        let pasted = shell.run();
+        pasted.exits(0).check(pasted.stdout == case.printed, "not the message without its key");
+    }
 }
 
 #[test]

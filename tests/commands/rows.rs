@@ -4,60 +4,16 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use crate::support::harness::{EARLY, Finished, S3mq, at_once, by, s3mq};
+use crate::support::excerpts::{grouped, lines_with};
+use crate::support::harness::{Finished, by, s3mq};
+use crate::support::orders::{BENCH, ORDERS, fields, ledger, schema, with_files, with_orders};
 use crate::support::store::Store;
 use crate::user_files::as_saved;
 
-const ORDERS: &str = "{\"id\":1,\"address\":{\"city\":\"Oslo\"}}\n { \"id\" : 2 } \n{ }\n";
-const BENCH: &str = "bench --rate 300 --duration 1s --commit-interval 100ms --warmup-seconds 0 --quiet";
-
-fn fields(fields: &[(&str, Value)]) -> Value {
-    let field = |(name, kind): &(&str, Value)| json!({ "name": name, "type": kind, "nullable": true, "metadata": {} });
-    json!({ "type": "struct", "fields": fields.iter().map(field).collect::<Vec<_>>() })
-}
-
-/// The schema of the orders, with more columns.
-fn schema(more: &[(&str, Value)]) -> Value {
-    fields(&[&[("id", json!("long")), ("address", fields(&[("city", json!("string"))]))], more].concat())
-}
-
-fn with_files(command: S3mq, schema: impl AsRef<[u8]>, records: &str) -> Finished {
-    fs::write(command.path("schema"), schema).unwrap();
-    fs::write(command.path("orders"), records).unwrap();
-    command.args(["--schema=schema", "--payload-file=orders"]).run()
-}
-
-fn with_orders(command: S3mq) -> Finished {
-    with_files(command, schema(&[]).to_string(), ORDERS)
-}
-
-/// How many messages a consumer's ledger has as received, lost, duplicated and out of order.
-fn ledger(consumer: &Value) -> [u64; 4] {
-    let streams = consumer["integrity"]["streams"].as_array().unwrap();
-    ["received", "lost", "duplicated", "out_of_order"]
-        .map(|name| streams.iter().map(|stream| stream[name].as_u64().unwrap()).sum())
-}
-
-#[test]
-fn a_bench_accounts_for_each_row() {
-    let subscribed = "--subscription s --consumers 2 --raw-output --subscription-type";
-    let shapes = [
-        "--producers 2 --group-commit --raw-output".to_owned(),
-        format!("{subscribed} shared"),
-        format!("{subscribed} key_shared --keys 20 --data-compression zstd"),
-    ];
-    at_once(shapes, |flags| {
-        let bench = with_orders(s3mq(&format!("{BENCH} {EARLY} {flags}")));
-        let consumer = &bench.exits(0).result(300)["result"]["consumer"];
-        bench.check(ledger(consumer) == [300, 0, 0, 0] && consumer["latency"]["count"] == 300, consumer);
-        let raw = bench.files().into_iter().filter(|name| name.ends_with(".raw.csv"));
-        assert_eq!(raw.map(|name| bench.read(&name).lines().count() - 1).sum::<usize>(), 300, "{flags}");
-    });
-}
-
 #[test]
 fn results_say_that_rows_were_sent() {
-    let rows = with_orders(s3mq(&format!("{BENCH} {EARLY} --output-dir rows")));
+    // A burst puts all 300 rows into one file, and the warning must ask for as many records.
+    let rows = with_orders(s3mq(&format!("{BENCH} --arrival burst --output-dir rows")));
     let result = rows.exits(0).json("rows/300.json");
     let recorded = &result["run"]["rows"];
     assert_eq!(
@@ -67,16 +23,19 @@ fn results_say_that_rows_were_sent() {
     // Two longs and a string's offset, and Oslo in one of three rows.
     assert_eq!(recorded["mean_bytes"], 64.0 / 3.0);
     assert_eq!(result["result"]["producer"]["data_bytes"], 6_400);
-    rows.check(rows.stderr.contains("give at least 300 different records"), "three records repeat");
+
     let beside = |arguments: &str| s3mq(arguments).in_directory_of(&rows).run();
     let report = beside("report rows --markdown");
-    report.exits(0).check(report.stdout.contains("rows of orders"), "what was sent");
 
-    let bytes = beside(&format!("{BENCH} {EARLY} --output-dir bytes --payload-file orders"));
+    let bytes = beside(&format!("{BENCH} --arrival burst --output-dir bytes --payload-file orders"));
     assert_eq!(bytes.exits(0).json("bytes/300.json")["run"].get("rows"), None);
     let compared = beside("compare bytes rows");
     let said = [&*compared.stdout, &*compared.stderr].concat();
-    compared.check(said.contains("rows: not set before, 3 columns"), "the difference");
+    snapshot!([
+        lines_with(&rows.stderr, "records"),
+        lines_with(&report.exits(0).stdout, "rows of orders"),
+        lines_with(&said, "rows:")
+    ]);
 }
 
 #[test]
@@ -105,7 +64,7 @@ fn a_producer_writes_a_table_of_rows_whose_losses_a_consumer_finds() {
 
     let other = store.s3mq("producer --lake-path t --rate 1 --messages 1 --quiet");
     let other = with_files(other, schema(&[("note", json!("string"))]).to_string(), ORDERS);
-    other.exits(1).complains(&["no column `note`"]);
+    snapshot!([other.failure(1)]);
 }
 
 #[test]
@@ -122,37 +81,41 @@ fn a_plan_has_the_files_of_rows_however_the_schema_was_saved() {
 
 #[test]
 fn what_cannot_be_sent_as_rows_is_refused_before_anything_starts() {
+    let mut texts = Vec::new();
     let store = Store::start();
     let with = |name: &str| schema(&[(name, json!("string"))]).to_string();
     let (plain, many) = (with("note"), with(&"x".repeat(100_000)));
-    let refused = |command: &str, schema: &str, records: &str, words: &[&str]| {
+    let refused = |command: &str, schema: &str, records: &str| {
         let finished = with_files(store.s3mq(command), schema, records);
-        finished.exits(2).complains(words).check(finished.files() == ["orders", "schema"], "it left files");
+        finished.check(finished.files() == ["orders", "schema"], "it left files").failure(2)
     };
     for command in [BENCH, "producer --lake-path t --rate 1 --messages 1"] {
-        refused(command, "id long", ORDERS, &["--schema schema"]);
-        refused(command, &with("Data"), ORDERS, &["--schema schema", "`Data`"]);
-        refused(command, &with("DUE_US"), ORDERS, &["--schema schema", "`DUE_US`", "rename"]);
-        refused(command, &many, ORDERS, &["--schema schema", "96 KiB"]);
-        refused(&format!("{command} --keys 3"), &with("key"), ORDERS, &["`key`", "--keys"]);
-        for (record, problem) in [
-            (r#"{"id":1.5}"#, "`id`"),
-            (r#"{"address":{"zip":1}}"#, "`address.zip`"),
-            (r#"{"due_us":1}"#, "`due_us`"),
-            (r#"{"id":1,}"#, "invalid JSON"),
-            (r#"{"id":1"#, "invalid JSON"),
-            ("text", "an object"),
+        texts.push(refused(command, "id long", ORDERS));
+        texts.push(refused(command, &with("Data"), ORDERS));
+        texts.push(refused(command, &with("DUE_US"), ORDERS));
+        texts.push(refused(command, &many, ORDERS));
+        texts.push(refused(&format!("{command} --keys 3"), &with("key"), ORDERS));
+        for record in [
+            r#"{"id":1.5}"#,
+            r#"{"address":{"zip":1}}"#,
+            r#"{"due_us":1}"#,
+            r#"{"id":1,}"#,
+            r#"{"id":1"#,
+            "text",
         ] {
             let records = format!("{ORDERS}{record}\n");
-            refused(command, &plain, &records, &["--payload-file orders", "record 4", problem]);
+            texts.push(refused(command, &plain, &records));
         }
-        s3mq(command).arg("--schema=schema").run().refuses(&["--payload-file"]);
+        texts.push(s3mq(command).arg("--schema=schema").run().refusal());
         let encoded = s3mq(command).args(["--schema=a", "--payload-file=b", "--data-encoding=prefix"]);
-        encoded.run().refuses(&["--schema", "--data-encoding"]);
+        texts.push(encoded.run().refusal());
     }
-    refused(&format!("{BENCH} --preload-versions 3"), &plain, ORDERS, &["--preload-versions", "--schema"]);
-    refused(&format!("{BENCH} --subscription s --subscription-type key_shared"), &plain, ORDERS, &["--keys"]);
+    texts.push(refused(&format!("{BENCH} --preload-versions 3"), &plain, ORDERS));
+    texts.push(refused(&format!("{BENCH} --subscription s --subscription-type key_shared"), &plain, ORDERS));
     assert_eq!(store.keys(), [""; 0]);
+    // Commands with the same error become neighbours.
+    texts.sort_by(|one, other| one.lines().nth(1).cmp(&other.lines().nth(1)));
+    snapshot!(grouped(texts));
 }
 
 /// A struct of so many fields of one type, from `c0` on.
@@ -180,17 +143,21 @@ fn send_within(mebibytes: usize, store: &Store, schema: &Value, lines: String) -
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_line_that_stands_for_gigabytes_of_nulls_is_refused_within_a_memory_cap() {
+    let mut texts = Vec::new();
     let (store, schema) = (Store::start(), array_of(wide(17, "decimal(38,0)")));
     // The first line is also checked before the table is created.
-    for (before, place) in [("", "line 1"), ("{}\n", "line 2")] {
+    for before in ["", "{}\n"] {
         let lines = before.to_owned() + &empty_items(11_000_000);
-        send_within(700, &store, &schema, lines).exits(2).complains(&[place, "`items`", "268435456 bytes"]);
+        texts.push(send_within(700, &store, &schema, lines).failure(2));
     }
     assert_eq!(store.s3mq("receive --lake-path t").run().exits(0).stdout, "{\"items\":null}\n");
+    snapshot!(grouped(texts));
 }
 
 #[test]
+#[ignore = "slow"]
 fn short_lines_with_many_nulls_are_sent_within_a_memory_cap() {
     // 60 kB of JSON, and 320 MB in memory.
     let (schema, lines) = (array_of(wide(1_000, "decimal(38,0)")), empty_items(400).repeat(50));
@@ -199,6 +166,7 @@ fn short_lines_with_many_nulls_are_sent_within_a_memory_cap() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn thousands_of_sparse_columns_are_sent_within_a_memory_cap() {
     for (kind, value) in [("long", "1"), ("double", "0.5"), ("string", "\"a\"")] {
         let lines = (0..400).map(|row| format!("{{\"c{}\":{value}}}\n", 15 * row)).collect();

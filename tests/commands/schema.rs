@@ -17,6 +17,7 @@ fn a_proposal_is_edited_as_advised_and_takes_its_sample() {
     proposed
         .exits(0)
         .check(proposed.stderr.contains(epoch) && proposed.stderr.lines().count() == 2, "two guesses");
+    snapshot!([proposed.transcript()]);
     let send = store.s3mq("send --lake-path t --schema schema.json");
     let edited = proposed.stdout.replacen("long", "TIMESTAMP", 1).replacen("{}", epoch, 1);
     fs::write(send.path("schema.json"), edited).unwrap();
@@ -41,9 +42,11 @@ fn a_sample_is_read_however_it_was_saved() {
 
 #[test]
 fn a_bad_sample_is_refused_with_its_place() {
-    s3mq("schema").stdin_of(format!("{EVENTS}\n{{\"at\":}}\n")).run().refuses(&["line 4", "`at`"]);
-    s3mq("schema").stdin_of("\n").run().refuses(&["standard input", "no row"]);
-    s3mq("schema missing.jsonl").run().refuses(&["missing.jsonl"]);
+    snapshot!([
+        s3mq("schema").stdin_of(format!("{EVENTS}\n{{\"at\":}}\n")).run().refusal(),
+        s3mq("schema").stdin_of("\n").run().refusal(),
+        s3mq("schema missing.jsonl").run().refusal()
+    ]);
 }
 
 #[test]
@@ -55,14 +58,13 @@ fn mistakes_with_a_schema_are_told_their_remedy() {
         send.stdin_of(EVENTS).run()
     };
     let schema = s3mq("schema").stdin_of(EVENTS).run().stdout.clone();
-    send("rows", EVENTS).exits(2).complains(&["`s3mq schema`"]);
-    send("rows --rejected -", &schema).exits(2).complains(&["--rejected", "a file's name"]);
+    let mut texts = vec![send("rows", EVENTS).failure(2), send("rows --rejected -", &schema).failure(2)];
 
     send("rows", &schema).exits(0);
     let changed = send("rows --add-columns", &schema.replace("long", "double"));
-    changed.check(changed.stderr.contains("can be left out"), "the remedy");
+    texts.push(changed.errors());
 
     store.s3mq("send --lake-path bytes").stdin_of(EVENTS).run().exits(0);
-    let bytes = send("bytes", &schema);
-    bytes.check(bytes.stderr.contains("a new path"), "the remedy");
+    texts.push(send("bytes", &schema).errors());
+    snapshot!(texts);
 }

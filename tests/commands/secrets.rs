@@ -1,20 +1,34 @@
 //! Secrets pass between processes in the environment, and are never printed, whatever fails.
 
 use std::fs;
+use std::sync::{Arc, OnceLock};
 
+use crate::support::closed_port::{closed_address, closed_endpoint};
 use crate::support::gateway::{Gateway, refusal};
 use crate::support::processes::{children, wait_for};
 use crate::support::store::{SECRET_KEY, Store};
 
 #[test]
 fn a_bench_keeps_its_secret() {
-    let store = Store::start();
-    let command = "bench --range-start 100 --range-end 100 --range-step 1 --seconds-to-stream 3 \
+    let (store, seen) = (Store::start(), Arc::new(OnceLock::new()));
+    // No data file gets through until the test has seen the roles, so they can't end before.
+    let gateway = Gateway::before(store.endpoint(), {
+        let seen = seen.clone();
+        move |head| {
+            if head.contains(".parquet") {
+                seen.wait();
+            }
+            None
+        }
+    });
+    let command = "bench --range-start 100 --range-end 100 --range-step 1 --seconds-to-stream 1 \
                    --autocommit-duration-ms 100 --raw-output --verbose";
     // The loudest log, of every library too.
-    let bench = store.s3mq(command).env("RUST_LOG", "trace").spawn();
+    let bench =
+        store.s3mq(command).env("RUST_LOG", "trace").env("MINIO_S3_ENDPOINT", &gateway.endpoint()).spawn();
     let children =
         wait_for("both children", || Some(children(bench.pid())).filter(|children| children.len() == 2));
+    seen.set(()).unwrap();
     for child in &children {
         assert!(child.command.contains("--endpoint"), "not a role's command: {}", child.command);
         assert!(!child.command.contains(SECRET_KEY), "the secret is on a command line: {}", child.command);
@@ -49,9 +63,12 @@ fn errors_do_not_leak_secrets() {
         "checkpoint --lake-path queue --at-version 1",
     ];
     // A wrong key, one that has expired, one that nobody listens to, a value that isn't an endpoint.
-    for endpoint in
-        [store.endpoint(), &refusing.endpoint(), "http://127.0.0.1:1", "http://user:password@host"]
-    {
+    for endpoint in [
+        store.endpoint(),
+        &refusing.endpoint(),
+        &closed_endpoint(),
+        &format!("http://user:password@{}", closed_address()),
+    ] {
         let runs = commands.map(|command| {
             let deadlines = "--request-timeout-seconds 1 --retry-timeout-seconds 1 --stall-timeout-seconds 1";
             let command = store

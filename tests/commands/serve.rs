@@ -68,6 +68,7 @@ async fn write(client: Client, numbers: impl Iterator<Item = usize>, name: Strin
 
 /// Three servers on one directory, one after the other, each of them killed amid writes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_killed_server_comes_back_with_all_it_acknowledged() {
     let serve = || {
         let command = s3mq("serve --data-dir data");
@@ -145,9 +146,6 @@ async fn refusals_are_one_readable_line() {
     assert_eq!(put.await.unwrap_err().code(), Some("InsufficientStorage"));
     store.signal(Signal::INT);
     let finished = store.finish();
-    finished.exits(130);
-    for line in ["a PUT of a key of 1025 bytes", "a GET of a key of 1025 bytes", "--max-memory-mib"] {
-        finished.check(finished.stderr.contains(line), format_args!("it does not say {line}"));
-    }
+    snapshot!([finished.exits(130).errors()]);
     finished.check(!finished.stderr.contains("S3Error"), "it tells of its insides");
 }

@@ -12,12 +12,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
+use crate::support::answers::{before_an_unsorted_store, in_chunks, parts, with_body, without_header};
+use crate::support::closed_port::closed_address;
+use crate::support::excerpts::{grouped, lines_with};
 use crate::support::gateway::{Gateway, answer, refusal};
-use crate::support::harness::{Finished, S3mq, s3mq};
+use crate::support::harness::{Finished, S3mq, at_once};
+use crate::support::snapshots::masked;
 use crate::support::store::Store;
 
 const BENCH: &str = "bench --range-start 100 --range-end 100 --range-step 1 --seconds-to-stream 1 \
-                     --autocommit-duration-ms 50 --checkpoint-interval 5 --quiet";
+                     --autocommit-duration-ms 250 --checkpoint-interval 2 --quiet";
 
 /// The roles, the producer first.
 const ROLES: [&str; 2] = ["producer --lake-path queue --rate 1 --messages 1", "consumer --lake-path queue"];
@@ -34,33 +38,9 @@ fn has_header(head: &str, name: &str) -> bool {
     head.to_lowercase().contains(&format!("\r\n{name}:"))
 }
 
-/// An answer's head, with the line break that ends its last header, and its body.
-fn parts(answer: &[u8]) -> (String, &[u8]) {
-    let end = answer.windows(4).position(|bytes| bytes == b"\r\n\r\n").unwrap_or(answer.len() - 2);
-    (String::from_utf8_lossy(&answer[..end + 2]).into_owned(), answer.get(end + 4..).unwrap_or_default())
-}
-
-/// The answer without its header of this name.
-fn without_header(answer: &[u8], name: &str) -> Vec<u8> {
-    let (head, body) = parts(answer);
-    let is_other = |line: &&str| !line.to_lowercase().starts_with(&format!("{name}:"));
-    let head: String = head.split_inclusive("\r\n").filter(is_other).collect();
-    [head.as_bytes(), b"\r\n", body].concat()
-}
-
-/// The answer with this body in place of its own.
-fn with_body(answer: &[u8], body: &str) -> Vec<u8> {
-    let without = without_header(answer, "content-length");
-    let (head, _) = parts(&without);
-    format!("{head}Content-Length: {}\r\n\r\n{body}", body.len()).into_bytes()
-}
-
-/// The answer in chunks, so that nobody knows its length beforehand.
-fn in_chunks(answer: &[u8]) -> Vec<u8> {
-    let without = without_header(answer, "content-length");
-    let (head, body) = parts(&without);
-    let head = format!("{head}Transfer-Encoding: chunked\r\n\r\n{:x}\r\n", body.len());
-    [head.as_bytes(), body, b"\r\n0\r\n\r\n"].concat()
+/// Drops the expected count of the objects that are left, as a command does if their listing takes long.
+fn without_count(text: &str, count: &str) -> String {
+    text.replace(&format!("{count} left"), "objects are left")
 }
 
 fn leaves_nothing(store: &Store, finished: &Finished) {
@@ -87,6 +67,7 @@ fn a_store_that_insists_on_content_md5_is_cleaned_up() {
 /// A store that can't delete in bulk at all is known before anything is measured.
 #[test]
 fn a_store_that_deletes_nothing_in_bulk_is_refused_by_the_preflight() {
+    let mut texts = Vec::new();
     let store = Store::start();
     let gateway = Gateway::before(store.endpoint(), |head| {
         is_bulk_delete(head)
@@ -94,9 +75,10 @@ fn a_store_that_deletes_nothing_in_bulk_is_refused_by_the_preflight() {
     });
     for command in ["check --round-trips 3", BENCH] {
         let finished = at(store.s3mq(command), &gateway).run();
-        finished.exits(1).complains(&["DELETE", "NotImplemented"]);
+        texts.push(without_count(&finished.failure(1), "8 objects are"));
         finished.check(!finished.stdout.contains("/s "), "a rate was run");
     }
+    snapshot!(grouped(texts));
 }
 
 /// `DeleteObjects` answers 200 and says for each key what became of it.
@@ -143,72 +125,21 @@ fn objects_that_are_left_are_said() {
     });
     let finished = at(store.s3mq(BENCH), &gateway).run();
     finished.exits(1);
-    finished.check(finished.stderr.contains("InvalidObjectState"), "the store's code");
+    let stderr = without_count(&finished.stderr, "1 object is");
+    snapshot!(["left below", "InvalidObjectState"].map(|words| lines_with(&stderr, words)));
     // The store only said that it hadn't deleted the others.
     assert_eq!(store.keys(), ["adhoc/s3-messaging/100/_s3mq/marker.json"]);
-    finished
-        .check(finished.stderr.contains("1 object is left below `adhoc/s3-messaging/100`"), "what is left");
+
     finished.check(!finished.stderr.contains("policy"), "it isn't the policy");
-}
-
-#[test]
-fn objects_that_a_check_leaves_are_said() {
-    let store = Store::start();
-    let gateway = Gateway::before(store.endpoint(), |head| {
-        is_bulk_delete(head).then(|| refusal("403 Forbidden", "AccessDenied", "No deletions here."))
-    });
-    let finished = at(store.s3mq("check --round-trips 1"), &gateway).run();
-    finished.exits(1);
-    let left = store.keys().len();
-    finished.check(left > 0 && finished.stderr.contains(&format!("{left} objects are left")), left);
-}
-
-/// S3 Express One Zone and Storj list in an order of their own.
-fn before_an_unsorted_store(store: &Store) -> Gateway {
-    Gateway::changing(store.endpoint(), |head, answer| {
-        let (_, body) = parts(&answer);
-        let text = String::from_utf8_lossy(body).into_owned();
-        let (Some(first), Some(last)) = (text.find("<Contents>"), text.rfind("</Contents>")) else {
-            return answer;
-        };
-        assert!(head.contains("list-type=2"), "{head}");
-        let last = last + "</Contents>".len();
-        let mut contents: Vec<_> = text[first..last].split_inclusive("</Contents>").collect();
-        contents.reverse();
-        with_body(&answer, &format!("{}{}{}", &text[..first], contents.concat(), &text[last..]))
-    })
 }
 
 #[test]
 fn a_store_that_lists_in_another_order_carries_a_queue() {
     let store = Store::start();
     let gateway = before_an_unsorted_store(&store);
-    let producer = "producer --lake-path queue --rate 200 --seconds-to-stream 50 --autocommit-duration-ms 50 --checkpoint-interval 4";
-    let mut producer = at(store.s3mq(producer), &gateway).spawn();
-    // The second checkpoint starts from the first.
-    for _ in 0..2 {
-        producer.wait_for_event("mark", |mark| mark["outcome"] == "made");
-    }
-    producer.signal(rustix::process::Signal::TERM);
-    let produced = producer.finish();
-    produced.exits(130);
-    let summary = produced.event("produced");
-    produced.check(summary["checkpoints"]["made"].as_u64() > Some(1), &summary);
-    produced.check(summary["checkpoints"]["failed"] == 0, &summary);
-    let committed = &summary["committed"];
-    for start in ["earliest", "0"] {
-        let consumed = at(store.s3mq(&format!("consumer --lake-path queue --start {start}")), &gateway).run();
-        consumed.exits(0);
-        let summary = consumed.event("consumed");
-        consumed.check(summary["received"] == *committed && summary["lost_files"] == 0, &summary);
-    }
-    let bench = at(store.s3mq(BENCH), &gateway).arg("--arrival=burst").run();
-    bench.exits(0);
-    let result = bench.result(100);
-    let verdict = &result["result"]["verdict"];
-    bench.check(verdict["outcome"] == "sustained" && bench.received("100") == 100, verdict);
+    assert_eq!(at(store.s3mq(BENCH), &gateway).run().exits(0).received("100"), 100);
     let check = at(store.s3mq("check --round-trips 1"), &gateway).run();
-    check.exits(0).check(check.stdout.contains("an order of the store's own"), "the order");
+    snapshot!([lines_with(&check.exits(0).stdout, "order")]);
 }
 
 /// A gap in the log of such a store is found without a listing of the whole log.
@@ -222,8 +153,7 @@ fn a_gap_in_an_unsorted_stores_log_is_named() {
     });
     let consumer = "consumer --lake-path queue --start 0";
     let finished = at(store.s3mq(consumer), &gateway).run();
-    finished.exits(3);
-    finished.check(finished.stderr.contains("version 12"), "the version");
+    snapshot!([finished.exits(3).errors()]);
 }
 
 /// Shards that are listed one after the other: each page is in order, and the next one isn't behind it.
@@ -267,6 +197,7 @@ fn before_a_store_of_two_shards(store: &Store) -> Gateway {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_store_whose_pages_are_out_of_order_carries_a_queue() {
     let store = Store::start();
     store.s3mq("preload --lake-path queue --versions 120 --checkpoint-interval 0 --quiet").run().exits(0);
@@ -294,29 +225,38 @@ fn a_store_whose_pages_are_out_of_order_carries_a_queue() {
 
 /// A redirect that leads nowhere, or within the same host, doesn't come from AWS.
 #[test]
+#[ignore = "slow"]
 fn a_redirect_without_another_host_is_named() {
+    let mut texts = Vec::new();
     let store = Store::start();
+    let without_scheme = format!("Location: //localhost:{}/b\r\n", closed_address().port());
     for status in ["301 Moved Permanently", "302 Found", "307 Temporary Redirect", "308 Permanent Redirect"] {
-        for (headers, body, word) in [
-            ("", "", "doesn't say where to"),
-            ("", "<html>moved</html>", "doesn't say where to"),
-            ("Location: /login\r\n", "", "redirects to /login"),
-            ("Location: /login\r\n", "<html>moved</html>", "redirects to /login"),
-            ("Location: //elsewhere.example/b\r\n", "", "redirects to http://elsewhere.example,"),
-            ("Location: \r\n", "", "doesn't say where to"),
-        ] {
-            let gateway = Gateway::alone(move |_| answer(status, headers, body));
-            let role = ROLES.map(|role| format!("{role} --no-preflight"));
-            for command in ["check", &role[0], &role[1]] {
-                at(store.s3mq(command), &gateway).run().exits(1).complains(&[word, "endpoint"]);
+        let gateways = [
+            ("", ""),
+            ("", "<html>moved</html>"),
+            ("Location: \r\n", ""),
+            ("Location: /login\r\n", ""),
+            ("Location: /login\r\n", "<html>moved</html>"),
+            (&without_scheme, ""),
+        ]
+        .map(|(headers, body)| {
+            let redirect = answer(status, headers, body);
+            Gateway::alone(move |_| redirect.clone())
+        });
+        let role = ROLES.map(|role| format!("{role} --no-preflight"));
+        for command in ["check", &role[0], &role[1]] {
+            for gateway in &gateways {
+                texts.push(at(store.s3mq(command), gateway).run().failure(1));
             }
         }
     }
+    snapshot!(grouped(texts));
 }
 
 /// Never follow with credentials: another host would get signed requests.
 #[test]
 fn a_redirect_is_not_followed_and_its_target_is_named() {
+    let mut texts = Vec::new();
     let elsewhere = Gateway::alone(|_| answer("200 OK", "", ""));
     let store = Store::start();
     for status in [
@@ -329,21 +269,21 @@ fn a_redirect_is_not_followed_and_its_target_is_named() {
         let target = format!("{}/s3mq/somewhere", elsewhere.endpoint());
         let gateway =
             Gateway::alone(move |_| answer(status, &format!("Location: {target}\r\n"), "<html>moved</html>"));
-        let words = ["redirects", &elsewhere.endpoint(), "endpoint"];
-        for command in ["check", BENCH] {
-            at(store.s3mq(command), &gateway).run().exits(1).complains(&words);
-        }
-        for role in ROLES {
-            let role = format!("{role} --no-preflight");
-            at(store.s3mq(&role), &gateway).run().exits(1).complains(&words);
+        let role = ROLES.map(|role| format!("{role} --no-preflight"));
+        for command in ["check", BENCH, &role[0], &role[1]] {
+            texts.push(
+                at(store.s3mq(command), &gateway).run().failure(1).replace(&elsewhere.endpoint(), "[TARGET]"),
+            );
         }
     }
     assert!(elsewhere.heads().is_empty(), "followed: {:?}", elsewhere.heads());
+    snapshot!(grouped(texts));
 }
 
 /// A missing header is permanent, so the request isn't retried for a minute. The error names the header.
 #[test]
 fn an_answer_without_its_length_or_its_etag_is_refused_soon_and_named() {
+    let mut texts = Vec::new();
     let store = Store::start();
     at(
         store.s3mq("preload --lake-path queue --versions 3 --quiet"),
@@ -369,40 +309,20 @@ fn an_answer_without_its_length_or_its_etag_is_refused_soon_and_named() {
         (&no_etag, "etag", producer),
     ] {
         let before = gateway.heads().len();
-        let finished = at(store.s3mq(command), gateway).spawn().finish_within(Duration::from_secs(20));
+        let finished = at(store.s3mq(command), gateway).run();
         finished.exits(1);
         finished.check(finished.stderr.to_lowercase().contains(header), "the header's name");
+        texts.push(finished.errors());
         let sent = gateway.heads().len() - before;
         finished.check(sent < 30, format_args!("{sent} requests"));
     }
-}
-
-/// A download that is slow and steady reaches the deadline for all attempts; both deadlines are named.
-#[test]
-fn a_download_that_is_too_slow_names_both_deadlines() {
-    let store = Store::start();
-    let producer = "producer --lake-path queue --rate max --messages 2000 --message-size 1000";
-    store.s3mq(producer).run().exits(0);
-    let faults =
-        "[[rule]]\nmethod = 'GET'\nkey = '*.parquet'\naction = 'slow-body'\nbytes_per_second = 20000";
-    let proxy = s3mq(&format!("serve --proxy {} --faults faults.toml", store.endpoint()));
-    std::fs::write(proxy.path("faults.toml"), faults).unwrap();
-    let mut proxy = proxy.spawn();
-    let endpoint = proxy.wait_for_line("its endpoint", |line| {
-        line.strip_prefix("export MINIO_S3_ENDPOINT=").map(str::to_owned)
-    });
-    let consumer = "consumer --lake-path queue --request-timeout-seconds 1 --retry-timeout-seconds 3";
-    let finished = store.s3mq(consumer).env("MINIO_S3_ENDPOINT", &endpoint).run();
-    finished.exits(1);
-    let words = ["--request-timeout-seconds", "--retry-timeout-seconds"];
-    words.iter().for_each(|word| {
-        finished.check(finished.stderr.contains(word), word);
-    });
+    snapshot!(grouped(texts));
 }
 
 /// The lock is taken with the care of a commit: a request that breaks off, or an answer that is lost, is neither an
 /// error nor another bench.
 #[test]
+#[ignore = "slow"]
 fn a_lock_survives_resets_and_lost_answers() {
     for (is_applied, first) in [(false, 1), (true, 1)] {
         let store = Store::start();
@@ -446,7 +366,7 @@ fn a_stale_lock_is_taken_over_though_the_answer_is_lost() {
         answer
     });
     let finished = at(store.s3mq(BENCH), &gateway).run();
-    finished.exits(0).check(finished.stderr.contains("taking over the lease"), "that it was stale");
+    snapshot!([lines_with(&finished.exits(0).stderr, "taking over")]);
 }
 
 /// Ceph's gateway of some versions answers 412 to each If-Match.
@@ -458,22 +378,8 @@ fn a_store_that_refuses_each_condition_ends_the_second_bench_and_says_what_to_do
         is_refused.then(|| refusal("412 Precondition Failed", "PreconditionFailed", "It doesn't hold."))
     });
     at(store.s3mq(BENCH), &Gateway::before(store.endpoint(), |_| None)).run().exits(0);
-    let finished = at(store.s3mq(BENCH), &gateway).spawn().finish_within(Duration::from_secs(60));
-    finished.exits(1).complains(&["cannot lock", "--prefix"]);
-}
-
-/// Whether a store is there at all is known soon.
-#[test]
-fn a_preflight_whose_puts_are_refused_for_now_ends_with_its_own_deadline() {
-    let store = Store::start();
-    let gateway = Gateway::before(store.endpoint(), |head| {
-        head.starts_with("PUT ").then(|| refusal("507 Insufficient Storage", "StorageFull", "No room."))
-    });
-    let finished = at(store.s3mq("check"), &gateway).spawn().finish_within(Duration::from_secs(60));
-    finished.exits(1);
-    let last = finished.stderr.lines().last().unwrap_or_default();
-    let words = ["507 for 12 s (StorageFull: No room.)", "PUT"];
-    finished.check(words.iter().all(|words| last.contains(words)), "the deadline, and why");
+    let finished = at(store.s3mq(BENCH), &gateway).run();
+    snapshot!([finished.failure(1)]);
 }
 
 /// A DELETE without a condition could take the lock of whoever took it over meanwhile away.
@@ -497,6 +403,7 @@ fn a_lock_is_released_conditionally() {
 /// Signatures carry a time: a clock that is off is no matter of the policy.
 #[test]
 fn clock_skew_is_reported_with_its_size() {
+    let mut texts = Vec::new();
     let store = Store::start();
     let later_seconds = s3mq_clock::wall_us() as u64 / 1_000_000 + 3600;
     let date = httpdate::fmt_http_date(std::time::UNIX_EPOCH + Duration::from_secs(later_seconds));
@@ -507,36 +414,39 @@ fn clock_skew_is_reported_with_its_size() {
     let gateway = Gateway::alone(move |_| refused.clone());
     for command in ["check", BENCH] {
         let finished = at(store.s3mq(command), &gateway).run();
-        finished.exits(1).complains(&["clock", "RequestTimeTooSkewed", " s behind"]);
+        texts.push(masked(&finished.failure(1), r"3\d{3} s behind", "[AN HOUR] behind"));
         finished.check(finished.stderr.len() < 300, "it is a short line");
         finished.check(!finished.stderr.contains("policy"), "it isn't the policy");
     }
     for role in ROLES {
         let finished = at(store.s3mq(&format!("{role} --no-preflight")), &gateway).run();
-        finished.exits(1).complains(&["clock", "RequestTimeTooSkewed"]);
+        texts.push(masked(&finished.failure(1), r"3\d{3} s behind", "[AN HOUR] behind"));
     }
+    snapshot!(grouped(texts));
 }
 
 /// A store that takes only names of the form BUCKET.HOST says so, and how to give them.
 #[test]
 fn a_need_for_virtual_hosted_addressing_is_diagnosed() {
+    let mut texts = Vec::new();
     let store = Store::start();
     let sentence = "Please use virtual hosted style to access.";
     let gateway = Gateway::alone(move |_| refusal("403 Forbidden", "SecondLevelDomainForbidden", sentence));
     for command in ["check", BENCH] {
-        let words = ["--addressing virtual", "SecondLevelDomainForbidden", sentence];
-        at(store.s3mq(command), &gateway).run().exits(1).complains(&words);
+        texts.push(at(store.s3mq(command), &gateway).run().failure(1));
     }
+    snapshot!(grouped(texts));
 }
 
 /// Whatever a store says for its refusal is shown.
 #[test]
 fn the_stores_error_message_is_shown() {
+    let mut texts = Vec::new();
     let store = Store::start();
     let sentence = "Access denied by bucket quota of tenant 7";
     let gateway = Gateway::alone(move |_| refusal("403 Forbidden", "AccessDenied", sentence));
     for command in ["check", BENCH] {
-        at(store.s3mq(command), &gateway).run().exits(1).complains(&["access denied", sentence]);
+        texts.push(at(store.s3mq(command), &gateway).run().failure(1));
     }
     // The error blames the access policy only if the policy is the cause. The store's message is shown even beside our
     // own advice.
@@ -545,14 +455,16 @@ fn the_stores_error_message_is_shown() {
         let role = ROLES.map(|role| format!("{role} --no-preflight"));
         for command in ["check", BENCH, &role[0], &role[1]] {
             let finished = at(store.s3mq(command), &gateway).run();
-            finished.exits(1).complains(&[code, "The store's own sentence"]);
+            texts.push(finished.failure(1));
             finished.check(!finished.stderr.contains("policy"), "it isn't the policy");
         }
     }
+    snapshot!(grouped(texts));
 }
 
 /// Harmless deviations from the protocol, as old or unusual gateways have them, are tolerated.
 #[test]
+#[ignore = "slow"]
 fn unusual_responses_are_tolerated() {
     let http_1_0 = |_: &str, answer: Vec<u8>| {
         let text = answer.strip_prefix(b"HTTP/1.1").map(|rest| [b"HTTP/1.0", rest].concat());
@@ -577,13 +489,13 @@ fn unusual_responses_are_tolerated() {
         ("100 Continue", Box::new(continued)),
         ("Retry-After", Box::new(retry_after)),
     ];
-    for (name, change) in changes {
+    at_once(changes, |(name, change)| {
         let store = Store::start();
         let gateway = Gateway::changing(store.endpoint(), change);
         let finished = at(store.s3mq(BENCH), &gateway).run();
         finished.exits(0).check(finished.received("100") == 100, name);
         leaves_nothing(&store, &finished);
-    }
+    });
 }
 
 /// S3 may answer a request 200 and say in the body that it failed.

@@ -5,12 +5,15 @@ use std::net::{TcpListener, TcpStream};
 
 use serde_json::Value;
 
-use crate::support::harness::{Finished, at_once, s3mq};
+use crate::support::excerpts::lines_with;
+use crate::support::harness::{Finished, s3mq};
+use crate::support::messages::LONG_LEASE;
 use crate::support::processes::wait_for;
 use crate::support::store::Store;
 
 fn produce(store: &Store, path: &str, messages: u32) {
-    let arguments = format!("producer --lake-path {path} --rate max --messages {messages}");
+    let arguments =
+        format!("producer --lake-path {path} --rate max --messages {messages} --commit-interval 1h");
     store.s3mq(&arguments).run().exits(0);
 }
 
@@ -27,7 +30,7 @@ fn acknowledged_messages_are_not_redelivered() {
     let consume = |more: &str| {
         let arguments =
             "consumer --lake-path table --subscription billing --max-entries 100 --receiver-queue-size 100";
-        let consumer = store.s3mq(&format!("{arguments} {more}")).run();
+        let consumer = store.s3mq(&format!("{arguments} {LONG_LEASE} {more}")).run();
         consumer.exits(0);
         consumer
     };
@@ -66,47 +69,45 @@ fn a_subscription_is_listed_moved_and_deleted() {
     produce(&store, "table", 10);
     let subscription =
         |arguments: &str| store.s3mq(&format!("subscription --lake-path table {arguments}")).run();
-    subscription("seek --subscription billing --to earliest")
-        .exits(2)
-        .complains(&["no subscription `billing`"]);
-    let consumer = store.s3mq("consumer --lake-path table --subscription billing").run();
+    let missing = subscription("seek --subscription billing --to earliest").failure(2);
+    let consumer = store.s3mq("consumer --lake-path table --subscription billing").arg(LONG_LEASE).run();
     consumer.exits(0);
     assert_eq!(subscription("list").stdout, "billing\n");
     subscription("seek --subscription billing --to earliest").exits(0);
     assert_eq!(stats(&store, "table")["backlog"], 10);
     subscription("seek --subscription billing --to 1/0/1").exits(0);
     assert_eq!(stats(&store, "table")["backlog"], 9);
-    subscription("seek --subscription billing --to 1/0/11").exits(1).complains(&["no message 11"]);
+    let beyond = subscription("seek --subscription billing --to 1/0/11").failure(1);
     let table = store.s3mq("stats --lake-path table").run();
-    table.exits(0).check(table.stdout.contains("billing") && table.stdout.contains("exclusive"), "the table");
     let narrow = store.s3mq("stats --lake-path table").env("COLUMNS", "80").run();
-    narrow.exits(0).check(narrow.stdout.contains("(--json has all columns)"), "where the rest is");
+    snapshot!([missing, beyond, table.exits(0).transcript(), narrow.exits(0).transcript()]);
     subscription("delete --subscription billing").exits(0);
     assert_eq!(subscription("list").stdout, "");
 }
 
 #[test]
 fn conflicting_options_are_refused() {
-    for (arguments, words) in [
-        ("--subscription a/b", ["letters, digits", "--subscription"]),
-        ("--subscription a --subscription-type some", ["key_shared", "--subscription-type"]),
-        ("--subscription-type shared", ["--subscription <NAME>", "required"]),
-        ("--subscription a --receivers 2", ["--receivers 2", "shared"]),
-        ("--subscription a --subscription b", ["--subscription", "multiple times"]),
-    ] {
-        s3mq(&format!("consumer --lake-path x {arguments}")).run().refuses(&words);
-    }
-    let bench = "bench --rate 10 --consumers 2 --subscription a";
-    s3mq(bench).run().refuses(&["--consumers 2", "shared"]);
-    let bench = "bench --rate 10 --subscription-type shared --subscription a,b";
-    s3mq(&format!("{bench} --subscription a")).run().refuses(&["--subscription a is given twice"]);
-    s3mq(&format!("{bench} --consumers 32")).run().refuses(&["each of 2 subscriptions", "65 processes"]);
+    let of_consumer = [
+        "--subscription a/b",
+        "--subscription a --subscription-type some",
+        "--subscription-type shared",
+        "--subscription a --receivers 2",
+        "--subscription a --subscription b",
+    ]
+    .map(|options| s3mq(&format!("consumer --lake-path x {options}")).run().refusal());
+    let of_bench = [
+        "--consumers 2 --subscription a",
+        "--subscription-type shared --subscription a,b --subscription a",
+        "--subscription-type shared --subscription a,b --consumers 32",
+    ]
+    .map(|options| s3mq(&format!("bench --rate 10 {options}")).run().refusal());
 
     let store = Store::start();
     produce(&store, "table", 10);
     let consume = "consumer --lake-path table --subscription a --subscription-type";
-    store.s3mq(&format!("{consume} shared")).run().exits(0);
-    store.s3mq(&format!("{consume} exclusive")).run().exits(2).complains(&["`a` is shared", "another name"]);
+    store.s3mq(&format!("{consume} shared {LONG_LEASE}")).run().exits(0);
+    let of_another_type = store.s3mq(&format!("{consume} exclusive")).run().failure(2);
+    snapshot!(of_consumer.into_iter().chain(of_bench).chain([of_another_type]));
 }
 
 #[test]
@@ -114,9 +115,9 @@ fn refused_messages_go_to_the_dead_letters() {
     let store = Store::start();
     produce(&store, "table", 20);
     let consumer = store
-        .s3mq("consumer --lake-path table --subscription billing --nack-rate 1 --nack-delay-ms 10 --max-redeliveries 2")
+        .s3mq("consumer --lake-path table --subscription billing --nack-rate 1 --nack-delay-ms 10 --max-redeliveries 2").arg(LONG_LEASE)
         .run();
-    consumer.exits(0).check(consumer.stderr.contains("went to `table-dead-letter`"), "it is said");
+    snapshot!([lines_with(&consumer.exits(0).stderr, "table-dead-letter")]);
     let subscription = &consumer.event("consumed")["subscription"];
     consumer.check(subscription["dead_lettered"] == 20 && subscription["redelivered"] == 40, subscription);
     let dead = store.s3mq("consumer --lake-path table-dead-letter --expected-messages 20").run();
@@ -134,43 +135,17 @@ fn refused_messages_go_to_the_dead_letters() {
 }
 
 #[test]
-fn consumers_of_a_bench_share_a_subscription() {
-    at_once(
-        [("shared", "--receivers 2"), ("key_shared", "--keys 64"), ("failover", "")],
-        |(subscription_type, more)| {
-            let bench = s3mq(
-                "bench --rate 2000 --seconds-to-stream 4 --autocommit-duration-ms 50 --quiet --consumers 2",
-            )
-            .arg("--subscription=billing")
-            .arg(format!("--subscription-type={subscription_type}"));
-            let bench = more.split_whitespace().fold(bench, |bench, argument| bench.arg(argument)).run();
-            bench.exits(0);
-            let result = bench.result(2000);
-            let consumer = &result["result"]["consumer"];
-            bench.check(consumer["received"] == 8_000, "they received all together");
-            bench.check(consumer["subscription"]["acknowledged"] == 8_000, "and acknowledged it");
-            let streams = consumer["integrity"]["streams"].as_array().unwrap();
-            bench.check(
-                streams.len() == 1 && streams[0]["lost"] == 0 && streams[0]["duplicated"] == 0,
-                consumer,
-            );
-            bench.check(bench.said().contains("of the waiting was because"), "why nothing was delivered");
-        },
-    );
-}
-
-#[test]
 fn a_bench_of_two_subscriptions_is_reported_and_not_taken_for_one_of_one() {
     let bench =
         "bench --rate 200 --seconds-to-stream 1 --autocommit-duration-ms 50 --quiet --subscription billing";
-    let two = s3mq(&format!("{bench} --subscription search")).run();
+    let two = s3mq(&format!("{bench} {LONG_LEASE} --subscription search")).run();
     let result = two.exits(0).result(200);
     two.check(result["result"]["consumer"]["received"] == 400, "each got all");
     let recorded = &result["run"]["subscription"];
     two.check(recorded["name"] == "billing" && recorded["more_names"][0] == "search", recorded);
     two.check(two.read("benchmark-results/report.html").contains("<td>search</td>"), "its row in the report");
-    let one = s3mq(&format!("{bench} --resume")).in_directory_of(&two).run();
-    one.exits(2).complains(&["another `subscription.more_names`"]);
+    let one = s3mq(&format!("{bench} {LONG_LEASE} --resume")).in_directory_of(&two).run();
+    snapshot!([one.failure(2)]);
 }
 
 #[test]
@@ -198,7 +173,7 @@ fn a_role_serves_metrics() {
     let address = TcpListener::bind("127.0.0.3:0").unwrap().local_addr().unwrap();
     let arguments =
         format!("consumer --lake-path table --subscription billing --producers 2 --metrics-listen {address}");
-    let mut consumer = store.s3mq(&arguments).spawn();
+    let mut consumer = store.s3mq(&arguments).arg(LONG_LEASE).spawn();
     consumer.wait_for_event("subscription", |event| event["acknowledged"] == 100);
     let ask = || {
         let mut connection = TcpStream::connect(address).unwrap();

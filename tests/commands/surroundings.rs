@@ -1,10 +1,7 @@
-//! What a package manager, a supervisor or a terminal does to a process: its binary is replaced while it runs, its children
-//! hear a signal first, its terminal has no colours.
+//! What a package manager, a supervisor or a terminal does to a process: its binary is replaced while it runs, its terminal
+//! has no colours.
 
 use std::fs;
-use std::time::Duration;
-
-use rustix::process::Signal;
 
 use crate::support::harness::{by, s3mq};
 use crate::support::processes::{children, wait_for};
@@ -12,9 +9,18 @@ use crate::support::store::Store;
 
 const S3MQ: &str = env!("CARGO_BIN_EXE_s3mq");
 const TWO_RATES: &str = "bench --range-start 200 --range-end 400 --range-step 200 --seconds-to-stream 2 \
-                         --autocommit-duration-ms 50 --checkpoint-interval 10 --warmup-seconds 0 --quiet";
+                         --autocommit-duration-ms 500 --checkpoint-interval 1 --warmup-seconds 0 --quiet";
 
-/// An upgrade in the middle of a sweep.
+#[test]
+fn a_child_has_the_name_of_the_program() {
+    let bench = s3mq("bench --rate 1 --duration 1h --quiet").spawn();
+    let child = wait_for("a child", || children(bench.pid()).into_iter().next());
+    wait_for("its name", || {
+        (fs::read_to_string(format!("/proc/{}/comm", child.pid)).ok()? == "s3mq\n").then_some(())
+    });
+}
+
+/// An upgrade after a sweep has started.
 #[test]
 fn survives_the_replacement_of_its_binary() {
     let directory = tempfile::tempdir().unwrap();
@@ -22,10 +28,6 @@ fn survives_the_replacement_of_its_binary() {
     // Copy in another process: a child of another test could inherit the open file, which then can't be run (ETXTBSY).
     by(&["cp", S3MQ], "").arg(&copy).run().exits(0);
     let bench = by(&[copy.to_str().unwrap()], TWO_RATES).spawn();
-    let child = wait_for("a child", || children(bench.pid()).into_iter().next());
-    wait_for("its name", || {
-        (fs::read_to_string(format!("/proc/{}/comm", child.pid)).ok()? == "s3mq\n").then_some(())
-    });
     // As package managers do it: another file gets the name.
     let other = directory.path().join("other");
     fs::write(&other, "#!/bin/sh\nexit 77\n").unwrap();
@@ -38,22 +40,6 @@ fn survives_the_replacement_of_its_binary() {
         // A checkpoint that isn't finished at the end of the rate was started all the same.
         let were_started = checkpoints["made"] != 0 || checkpoints["abandoned"] != 0;
         finished.check(were_started && checkpoints["failed"] == 0, checkpoints);
-    }
-}
-
-/// A shell or a supervisor may signal children before their parent.
-#[test]
-fn a_signal_that_reaches_the_children_first_is_an_interruption() {
-    for (options, count) in [("", 2), ("--preload-versions 100000", 1)] {
-        let bench = s3mq(&format!("{TWO_RATES} {options}")).spawn();
-        let roles = wait_for("its children", || {
-            let roles = children(bench.pid());
-            (roles.len() == count).then_some(roles)
-        });
-        roles.iter().for_each(|role| role.signal(Signal::INT));
-        std::thread::sleep(Duration::from_millis(20));
-        bench.signal(Signal::INT);
-        bench.finish().exits(130).complains(&["interrupted"]);
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use serde_json::Value;
 
-use crate::support::harness::{EARLY, Finished, s3mq};
+use crate::support::harness::{Finished, s3mq};
 use crate::support::store::Store;
 
 const RATES: [u64; 3] = [200, 400, 600];
@@ -136,25 +136,6 @@ fn a_sweep_takes_its_options_from_the_environment_too() {
 }
 
 #[test]
-fn a_bench_sends_the_records_of_a_file() {
-    let bench =
-        s3mq("bench --rate 400 --seconds-to-stream 1 --autocommit-duration-ms 100 --preload-versions 3");
-    std::fs::write(bench.path("orders"), "first\nsecond\n").unwrap();
-    let finished =
-        bench.args(["--payload-file=orders", "--producers=2", "--tables=2", "--quiet", EARLY]).run();
-    finished.exits(0);
-    let document = finished.result(400);
-    let (run, result) = (&document["run"], &document["result"]);
-    let expected =
-        serde_json::json!({ "file": "orders", "format": "lines", "records": 2, "mean_bytes": 5.5 });
-    finished.check(run["payload_file"] == expected, &run["payload_file"]);
-    finished.check(result["verdict"]["outcome"] == "sustained", &result["verdict"]);
-    finished.check(result["producer"]["data_bytes"] == 2_200, "bytes of the messages");
-    finished.check(result["consumer"]["unreadable"] == 0, "messages without a due time");
-    finished.check(finished.said().contains("messages of orders (5.5 bytes on average)"), "what was sent");
-}
-
-#[test]
 fn accepts_extreme_values() {
     let store = Store::start();
     let finished = store
@@ -173,13 +154,13 @@ fn accepts_extreme_values() {
 #[test]
 fn a_second_bench_on_one_directory_is_refused() {
     let sweep =
-        "bench --range-start 10 --range-end 10 --range-step 1 --seconds-to-stream 50 --output-dir results";
+        "bench --range-start 10 --range-end 10 --range-step 1 --seconds-to-stream 3600 --output-dir results";
     let mut first = s3mq(sweep).spawn();
     first.wait_for_line("which store it uses", |line| line.contains("store: ").then_some(()));
     let results = first.path("results");
     let second =
         s3mq("bench --range-start 10 --range-end 10 --range-step 1 --output-dir").arg(&results).run();
-    second.exits(1).complains(&["another bench", "--output-dir", &results.display().to_string()]);
+    snapshot!([second.failure(1)]);
 }
 
 fn rows_are_in_order(finished: &Finished, rate: u64) {

@@ -6,6 +6,7 @@ use std::io::Read;
 use flate2::Compression;
 use flate2::read::GzEncoder;
 
+use crate::support::excerpts::{grouped, lines_with};
 use crate::support::harness::{Finished, by, s3mq};
 use crate::support::store::{ACCESS_KEY, SECRET_KEY, Store};
 
@@ -54,11 +55,12 @@ fn the_records_of_a_json_array_are_its_elements() {
     let plan = "plan --rate 100 --json --payload-file";
     let array = "[\n  { \"city\": \"S\u{e3}o Paulo\" },\n  { \"total\": 1.50 }\n]";
     assert_eq!(stdout(with_file(plan, array)), stdout(with_file(plan, RECORDS)));
-    with_file(plan, array.trim_end_matches(']')).exits(2).complains(&["given", "line 4", "invalid JSON"]);
+    snapshot!([with_file(plan, array.trim_end_matches(']')).failure(2)]);
 }
 
 #[tokio::test]
 async fn a_payload_file_may_be_an_object_of_any_bucket() {
+    let mut texts = Vec::new();
     use object_store::ObjectStoreExt;
     use s3mq_queue::storage;
 
@@ -85,25 +87,28 @@ async fn a_payload_file_may_be_an_object_of_any_bucket() {
 
     with("producer --lake-path queue --rate max --messages 2", "small.gz").exits(0);
     assert_eq!(stdout(store.s3mq("receive --lake-path queue").run()), RECORDS);
-    for (key, problem) in [("absent", "no such object"), ("empty", "it is empty"), ("a b/", "BUCKET/KEY")] {
+    for key in ["absent", "empty", "a b/"] {
         for command in ["plan --rate 1", "producer --lake-path queue --rate 1 --messages 1"] {
-            with(command, key).refuses(&[&format!("s3://samples/{key}"), problem]);
+            texts.push(with(command, key).refusal());
         }
     }
     let plan = store.s3mq("plan --rate 1 --payload-file s3://samples/empty");
-    plan.env("MINIO_S3_SECRET_ACCESS_KEY", "wrong").run().exits(1).complains(&["SignatureDoesNotMatch"]);
+    texts.push(plan.env("MINIO_S3_SECRET_ACCESS_KEY", "wrong").run().failure(1));
+    snapshot!(grouped(texts));
 }
 
 #[test]
 fn settings_that_are_huge_or_no_text_are_refused() {
+    let mut texts = Vec::new();
     let huge = tempfile::NamedTempFile::new().unwrap();
     huge.as_file().set_len(5 << 30).unwrap();
     for flag in ["--config", "--faults", "--store-model", "--prices"] {
         let plan = format!("plan --rate 100 {flag}");
-        s3mq(&plan).arg(huge.path()).run().refuses(&[flag, "larger than 16 MiB"]);
-        s3mq(&plan).arg("/dev/zero").run().refuses(&[flag, "larger than 16 MiB"]);
-        with_file(&plan, b"\n# caf\xe9\n").exits(2).complains(&["given", "line 2", "UTF-8"]);
+        texts.push(s3mq(&plan).arg(huge.path()).run().refusal());
+        texts.push(s3mq(&plan).arg("/dev/zero").run().refusal());
+        texts.push(with_file(&plan, b"\n# caf\xe9\n").failure(2));
     }
+    snapshot!(grouped(texts));
 }
 
 #[test]
@@ -121,11 +126,12 @@ fn options_may_be_spelled_as_people_type_them() {
     let file = "rate = 1_000\nduration = '1h 30m'\ncommit_interval = '200ms'\nmessage_size = '1 kB'\n\
                 retention = '7 days'\nkeys = '1k'\nsubscription_type = 'key-shared'\npercentiles = [50, 99.9]\n";
     assert_eq!(stdout(with_file("plan --json --subscription a --config", file)), plain);
-    s3mq("plan --rate 100,200").run().refuses(&["--rate", "give one value"]);
+    snapshot!([s3mq("plan --rate 100,200").run().refusal()]);
 }
 
 #[test]
 fn a_bench_takes_its_payload_from_standard_input() {
+    let mut texts = Vec::new();
     let bench = "TMPDIR=. \"$0\" bench --rate 100 --duration 0.5 --commit-interval 50ms --producers 2 --quiet \
                  --data-compression zstd --payload-file /dev/stdin";
     for script in [format!("echo first | {bench}"), format!("echo first > given; {bench} < given")] {
@@ -133,19 +139,23 @@ fn a_bench_takes_its_payload_from_standard_input() {
         let file = finished.exits(0).result(100);
         assert_eq!(file["result"]["producer"]["data_bytes"], 50 * "first".len());
         assert_eq!(file["run"]["payload_file"]["file"], "/dev/stdin");
-        finished.check(finished.stderr.matches("repeats after record 1").count() == 1, "one warning");
+        texts.push(lines_with(&finished.stderr, "record"));
         finished.check(!finished.files().iter().any(|name| name.starts_with("s3mq-")), "a copy is left");
     }
+    snapshot!(grouped(texts));
 }
 
 #[test]
 fn warns_if_few_records_exaggerate_compression() {
+    let mut texts = Vec::new();
     let many: String = (0..20_000).map(|number| format!("{number:099}\n")).collect();
     for (compression, records, is_flattered) in
         [("lz4", RECORDS, true), ("none", RECORDS, false), ("zstd", &many, false)]
     {
         let plan =
             with_file(&format!("plan --rate 100 --data-compression {compression} --payload-file"), records);
-        assert_eq!(plan.exits(0).stderr.contains("compresses better"), is_flattered, "{compression}");
+        assert_eq!(plan.exits(0).complaints().len(), usize::from(is_flattered), "{plan}");
+        texts.push(plan.errors());
     }
+    snapshot!(grouped(texts));
 }

@@ -11,7 +11,38 @@
 #[path = "../support/mod.rs"]
 mod support;
 
+mod assertions;
+mod checkpoints;
+mod clocks;
+mod compare;
+mod config_file;
+mod credentials;
+mod decide;
+mod faults;
+mod fleet;
+mod interruption;
+mod log_age;
+mod maintain;
+mod many;
+mod mistakes;
+mod oracle;
+mod pause;
+mod prefix;
+mod released;
+mod report;
+mod roles;
+mod rows;
+mod stalls;
+mod store_failures;
+mod store_models;
+mod stores;
+mod subscriptions;
+mod sweep;
+mod tables;
+mod verdicts;
 mod world;
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_s3mq-simulated");
+const PROGRAM: &str = env!("CARGO_BIN_EXE_s3mq_simulated");
+/// Whether a busy machine may hold a command up for so long that it warns of a stall.
+const MAY_BE_STARVED: bool = false;
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");

@@ -1,7 +1,7 @@
 //! Several commands around one store, as simulated processes of a `#[s3mq_testkit::test]`.
 //!
-//! They share the statics and the working directory of the test program. So give them absolute paths, and run `bench`,
-//! `capacity`, `tune` and anything with `--config` or `--json` through the harness's `s3mq`, which starts a world for each.
+//! They share the statics and the working directory of the test program. So give them absolute paths, and run `tune` and
+//! anything with `--config` or `--json` through the harness's `s3mq`, which starts a world for each command.
 //! `send` and `receive` use the real standard streams, and can't run here.
 
 use std::sync::Arc;
@@ -27,9 +27,16 @@ pub(crate) async fn start(store: S3) -> TestStore {
 impl TestStore {
     /// Starts `s3mq` with these arguments, separated by blanks, and the variables of this store.
     pub(crate) fn spawn(&self, arguments: &str) -> Running {
+        self.spawn_with(arguments, &[])
+    }
+
+    /// Like `spawn`, with further variables.
+    pub(crate) fn spawn_with(&self, arguments: &str, further: &[(&str, &str)]) -> Running {
         process::set_program(s3mq::cli::simulated_main);
         let words = Vec::from_iter(arguments.split_whitespace().map(str::to_owned));
         let variables = self.environment().into_iter().map(|(name, value)| (name.to_owned(), value));
+        let variables =
+            variables.chain(further.iter().map(|(name, value)| (name.to_string(), value.to_string())));
         let Started { child, stdout, stderr, .. } = process::start(&words, &Vec::from_iter(variables));
         let [stdout, stderr] =
             [stdout, stderr].map(|pipe| Output { pipe: BufReader::new(pipe.unwrap()), text: String::new() });

@@ -9,17 +9,19 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, LazyLock, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use regex::Regex;
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::time::Instant;
 
-/// No wait for a command may take longer; then the command is killed and its test fails.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
+/// A command that takes longer hangs: it is killed, and its test fails. On a busy machine, a checkpoint's low priority may
+/// leave it a hundredth of a processor.
+pub(crate) const DEADLINE: Duration = Duration::from_secs(if crate::MAY_BE_STARVED { 600 } else { 60 });
 
 /// For a short bench that has to be `sustained`. The achieved rate goes by the last message, which is then due a second before
 /// the end of the schedule, so a pacer that wakes late doesn't lower it. In a run of one second, all messages are part of
@@ -375,16 +377,24 @@ impl Finished {
 
     /// The lines of standard error, without progress and the warnings that a slow machine causes.
     pub(crate) fn complaints(&self) -> Vec<&str> {
+        static PROGRESS: LazyLock<Regex> = LazyLock::new(|| {
+            let patterns = [
+                "^(producer |consumer: |preload|rate ).*[0-9] (messages|versions)$",
+                "^rate .*[0-9][smh] (left|for all rates)$",
+                "^rate .*: (sustained|degrading|collapsed|lossy)",
+            ];
+            Regex::new(&patterns.join("|")).unwrap()
+        });
         let is_of_slowness = |line: &str| {
-            let is_progress = ["producer ", "consumer: "].iter().any(|role| line.starts_with(role))
-                && line.ends_with(" messages")
-                || line.starts_with("rate ")
-                    && [": sustained", ": degrading", ": collapsed", ": lossy"]
-                        .iter()
-                        .any(|word| line.contains(word));
-            let words =
-                ["GETs take about 40 ms", "the store took longer than 2 s", "older than this consumer"];
-            !line.starts_with("error: ") && (is_progress || words.iter().any(|words| line.contains(words)))
+            let is_progress = PROGRESS.is_match(line);
+            let has_any = |words: &[&str]| words.iter().any(|words| line.contains(words));
+            let is_delay = has_any(&[
+                "GETs take about 40 ms",
+                "the store took longer than 2 s",
+                "older than this consumer",
+            ]);
+            let is_stall = has_any(&["(the stall timeout)", "the store answers again", "takes long to "]);
+            !line.starts_with("error: ") && (is_progress || is_delay || is_stall && crate::MAY_BE_STARVED)
         };
         self.stderr.lines().filter(|line| !is_of_slowness(line)).collect()
     }

@@ -23,11 +23,16 @@ pub(crate) fn redacted(text: &str) -> String {
             (r"(127\.0\.0\.\d+|localhost|\[::1\]):\d{5}", "$1:[PORT]"),
             (r"[[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}", "[UUID]"),
             (r"\d{4}-\d\d-\d\dT[\d:]{8}\.\d+Z", "[TIME]"),
+            (r"(begun|committed at) [0-9T:-]+Z", "$1 [TIME]"),
+            (r" in [0-9]+\.[0-9]+[mµ]?s", " in [TIME]"),
+            (r"[0-9]{20}_[[:xdigit:]]{8}_[^ ]+\.parquet", "[BATCH].parquet"),
             (r"process \d+( (of|on) [\w.-]*\w)?", "[PROCESS]"),
         ];
         patterns.map(|(pattern, name)| (Regex::new(pattern).unwrap(), name)).into()
     });
     let text = text.replace(crate::PROGRAM, "s3mq").replace(s3mq::cli::VERSION, "[VERSION]");
+    let text =
+        text.replace(&format!("s3mq/{}", s3mq::cli::VERSION.split(' ').next().unwrap()), "s3mq/[VERSION]");
     // Only at the start of a path, since a checkout may be at `/s3mq`.
     let text = masked(&text, &format!("(^|[ `'=]){}/", regex::escape(crate::ROOT)), "$1[ROOT]/");
     VARYING.iter().fold(text, |text, (pattern, name)| pattern.replace_all(&text, *name).into_owned())

@@ -8,12 +8,13 @@ use super::tables::{Bench, Finished};
 use crate::transport::delta::floor;
 
 const DELAY_MS: u32 = 60;
-/// A step of the clock.
+/// The resolution of the simulated clock.
 const ERROR_MS: f64 = 1.0;
 
-/// The commit interval is longer than two delays, so that nothing queues up behind a delayed request.
+/// The commit interval is longer than two delays, so that nothing queues up behind a delayed request. A commit
+/// and a poll of the same instant may come in either order, so the poll interval must not exceed the allowed error.
 fn bench() -> Bench {
-    let flags = "--seconds-to-stream 2 --autocommit-duration-ms 200 --poll fixed --poll-interval-ms 5";
+    let flags = "--seconds-to-stream 2 --autocommit-duration-ms 200 --poll fixed --poll-interval-ms 1";
     Bench::at(100, flags).unhedged()
 }
 

@@ -149,7 +149,7 @@ async fn a_producer_that_reports_may_take_an_hour() {
     let (steps, error) = sweep("", Memory::default(), |actor, memory| async move {
         actor.say(Event::Ready);
         linger(&actor, 3_600, false).await;
-        actor.play(memory).await;
+        actor.starting_now().play(memory).await;
     })
     .await;
     assert_eq!((steps[1].consumer.received, &*error), (1_000, ""));

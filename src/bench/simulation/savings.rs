@@ -56,6 +56,7 @@ fn group_commit_saves_what_is_said() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn fewer_producers_save_what_is_said() {
     let with = |options: &str| bench(60, &format!("--autocommit-duration-ms 500 {options}"));
     // Six producers commit together by default, and three don't.

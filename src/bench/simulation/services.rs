@@ -106,6 +106,7 @@ fn producer_roles_that_start_together_stop_racing_too() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn quiet_services_cost_little_more_than_their_messages_need_and_what_a_bench_says() {
     const SECONDS: u32 = 150;
     let flags = format!(

@@ -2,10 +2,8 @@
 //! print the rows of BENCHMARKS.md.
 
 use super::tables::Bench;
-use super::*;
 use crate::model::units::Seconds;
 
-/// A store sends limited bodies in pieces of 50 ms. A step that didn't divide that time would lower its bandwidth.
 const RATE: u32 = 100;
 
 /// Each seed takes the next value of each list.

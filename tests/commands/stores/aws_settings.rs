@@ -6,6 +6,8 @@ use std::time::Duration;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 
 use super::{BENCH, ROLES, at};
+use crate::support::closed_port::closed_endpoint;
+use crate::support::excerpts::grouped;
 use crate::support::gateway::{AUTHORITY, Gateway, answer, tls_door};
 use crate::support::harness::{S3mq, s3mq};
 use crate::support::store::{ACCESS_KEY, SECRET_KEY, Store};
@@ -148,13 +150,15 @@ fn a_login_stays_in_its_own_region() {
 
 #[test]
 fn a_login_that_has_ended_names_the_command_for_a_new_one() {
+    let mut texts = Vec::new();
     let ended = r#"{"error": "TOKEN_EXPIRED", "message": "It is over."}"#;
     let kind = "x-amzn-errortype: AccessDeniedException\r\n";
     let sign_in = Gateway::alone(move |_| answer("401 Unauthorized", kind, ended));
-    for (expiry, cause) in [(Some("2020-01-01T00:00:00Z"), "has expired"), (None, "login/cache")] {
-        let producer = logged_in("http://127.0.0.1:1", &sign_in, expiry).run();
-        producer.exits(1).complains(&[cause, "run `aws login --profile own`"]);
+    for expiry in [Some("2020-01-01T00:00:00Z"), None] {
+        let producer = logged_in(&closed_endpoint(), &sign_in, expiry).run();
+        texts.push(producer.failure(1));
     }
+    snapshot!(grouped(texts));
 }
 
 #[test]
@@ -168,7 +172,7 @@ fn a_token_goes_with_its_own_key() {
             .run()
     };
     producer("own").exits(0);
-    producer("own\r").exits(1).complains(&["session token", "line break"]);
+    snapshot!([producer("own\r").failure(1)]);
     every_request_has(&gateway, "x-amz-security-token: own");
     producer("").exits(0);
     assert!(!gateway.heads().last().unwrap().contains("x-amz-security-token"));
@@ -178,5 +182,5 @@ fn a_token_goes_with_its_own_key() {
 fn keys_of_minio_without_its_endpoint_do_not_select_aws() {
     let store = Store::start();
     let check = with_variables("check --bucket s3mq", store.endpoint());
-    check.env("MINIO_S3_ACCESS_KEY", ACCESS_KEY).run().refuses(&["MINIO_S3_ENDPOINT", "--endpoint"]);
+    snapshot!([check.env("MINIO_S3_ACCESS_KEY", ACCESS_KEY).run().refusal()]);
 }

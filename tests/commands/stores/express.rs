@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use super::{BENCH, ROLES, at, has_header};
+use crate::support::excerpts::grouped;
 use crate::support::gateway::{Gateway, answer, refusal};
 use crate::support::store::Store;
 
@@ -14,7 +15,7 @@ fn carries_a_queue(store: &Store, gateway: &Gateway) {
     run("producer --lake-path queue --rate 100 --messages 30 --autocommit-duration-ms 50 --checkpoint-interval 2 --group-commit").exits(0);
     assert_eq!(run(ROLES[1]).exits(0).event("consumed")["received"], 30);
     assert_eq!(
-        run("consumer --lake-path queue --subscription one").exits(0).event("consumed")["received"],
+        run("consumer --lake-path queue --subscription one --lease-seconds 60").exits(0).event("consumed")["received"],
         30
     );
     run("maintain --lake-path queue --retention 1d").exits(0);
@@ -57,12 +58,13 @@ fn a_session_that_is_throttled_or_ends_early_is_created_again() {
 
 #[test]
 fn the_reason_for_getting_no_session_is_named() {
+    let mut texts = Vec::new();
     let store = Store::with(DIRECTORY_BUCKET);
-    for (answer, words) in [
-        (refusal("403 Forbidden", "AccessDenied", "Not you."), ["Not you.", "s3express:CreateSession"]),
-        (answer("200 OK", "", "<ListBucketResult/>"), ["CreateSession", "--x-s3"]),
-    ] {
+    for answer in
+        [refusal("403 Forbidden", "AccessDenied", "Not you."), answer("200 OK", "", "<ListBucketResult/>")]
+    {
         let gateway = Gateway::alone(move |_| answer.clone());
-        at(store.s3mq("check"), &gateway).run().exits(1).complains(&words);
+        texts.push(at(store.s3mq("check"), &gateway).run().failure(1));
     }
+    snapshot!(grouped(texts));
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use super::{ROLES, at};
+use crate::support::excerpts::grouped;
 use crate::support::gateway::{Gateway, refusal};
 use crate::support::harness::{Running, S3mq, s3mq};
 use crate::support::processes::wait_for;
@@ -40,9 +41,11 @@ fn promtool_accepts_the_metrics_of_both_roles() {
     let store = Store::start();
     let producer =
         serving(store.s3mq(
-            "producer --lake-path queue --rate 100 --seconds-to-stream 50 --autocommit-duration-ms 100",
+            "producer --lake-path queue --rate 100 --seconds-to-stream 1h --autocommit-duration-ms 100",
         ));
-    let consumer = serving(store.s3mq("consumer --lake-path queue --subscription one --warmup-seconds 0"));
+    let consumer = serving(
+        store.s3mq("consumer --lake-path queue --subscription one --lease-seconds 60 --warmup-seconds 0"),
+    );
     scrape_until(consumer.1, "s3mq_subscription_acknowledged_total", |count| count > 0.0);
     for ((_, address), name) in [(&producer, "s3mq_commit_seconds"), (&consumer, "s3mq_latency_seconds")] {
         let metrics =
@@ -61,7 +64,7 @@ fn check_by_promtool(metrics: &str) {
 /// The pages of two `receive`s that have waited for their table, and of the `send` that made it.
 fn pages_of_send_and_receive() -> [String; 3] {
     let (store, table) = (Store::start(), "table=\"s3://s3mq/t\"");
-    let mut followers = ["", "--subscription s"]
+    let mut followers = ["", "--subscription s --lease-seconds 60"]
         .map(|options| serving(store.s3mq(&format!("receive --lake-path t --follow {options}"))));
     for (follower, _) in &mut followers {
         follower.wait_for_warning("there is no table at s3://s3mq/t yet");
@@ -101,20 +104,24 @@ fn send_has_the_series_of_a_producer_before_its_first_message() {
 
 #[test]
 fn send_and_receive_refuse_an_address_in_use_unless_it_is_a_roles_variable() {
+    let mut texts = Vec::new();
     let (store, taken) = (Store::start(), TcpListener::bind("127.0.0.4:0").unwrap());
     let address = taken.local_addr().unwrap().to_string();
     for command in ["send --lake-path t", "receive --lake-path t"] {
         let command = || store.s3mq(command).stdin_of("");
         command().env("S3MQ_METRICS_LISTEN", &address).run().exits(0);
-        command().args(["--metrics-listen", &address]).run().exits(2).complains(&["cannot serve metrics"]);
+        texts.push(command().args(["--metrics-listen", &address]).run().failure(2));
     }
+    snapshot!(grouped(texts));
 }
 
 #[test]
 fn a_name_in_place_of_an_address_is_refused_with_an_example() {
+    let mut texts = Vec::new();
     for option in ["send --metrics-listen", "consumer --metrics-listen", "serve --listen"] {
-        s3mq(option).arg("localhost:9100").run().refuses(&["127.0.0.1:9100"]);
+        texts.push(s3mq(option).arg("localhost:9100").run().refusal());
     }
+    snapshot!(grouped(texts));
 }
 
 #[test]

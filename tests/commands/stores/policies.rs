@@ -90,8 +90,8 @@ fn each_role_works_with_its_policy() {
     writer.may(&format!("{PRODUCER} --group-commit"));
     for (user, command) in [
         (&reader, "consumer"),
-        (&subscriber, "consumer --subscription one"),
-        (&subscriber, "consumer --subscription many --subscription-type shared"),
+        (&subscriber, "consumer --subscription one --lease-seconds 60"),
+        (&subscriber, "consumer --subscription many --subscription-type shared --lease-seconds 60"),
     ] {
         assert_eq!(user.may(command).event("consumed")["received"], 33);
     }
@@ -150,6 +150,9 @@ fn a_policy_may_demand_encryption() {
                 .run()
         };
         assert_eq!(run(PRODUCER).exits(0).event("produced")["checkpoints"]["failed"], 0);
-        assert_eq!(run("consumer --subscription one").exits(0).event("consumed")["received"], 30);
+        assert_eq!(
+            run("consumer --subscription one --lease-seconds 60").exits(0).event("consumed")["received"],
+            30
+        );
     }
 }

@@ -4,8 +4,14 @@ use super::{BENCH, ROLES, at};
 use crate::support::gateway::{Gateway, answer, refusal};
 use crate::support::store::Store;
 
-/// A store refuses PUTs without `header`: the error names the variable, and with it no PUT of a bench lacks the header.
-fn demands(header: &'static str, [status, code, message]: [&'static str; 3], variable: &str, value: &str) {
+/// A store refuses PUTs without `header`. Checks that no PUT of a bench lacks the header if the variable is set, and
+/// returns the errors of two commands without the variable.
+fn demands(
+    header: &'static str,
+    [status, code, message]: [&'static str; 3],
+    variable: &str,
+    value: &str,
+) -> [String; 2] {
     let store = Store::start();
     let lacks = move |head: &str| head.starts_with("PUT ") && !head.contains(header);
     let gateway =
@@ -13,36 +19,47 @@ fn demands(header: &'static str, [status, code, message]: [&'static str; 3], var
     let bench = at(store.s3mq(BENCH), &gateway).env(variable, value).run();
     assert_eq!(bench.exits(0).received("100"), 100);
     assert!(!gateway.heads().iter().any(|head| lacks(head)));
-    for command in ["check", &format!("{} --no-preflight", ROLES[0])] {
-        at(store.s3mq(command), &gateway).run().exits(1).complains(&[code, message, variable]);
-    }
+    ["check", &format!("{} --no-preflight", ROLES[0])]
+        .map(|command| at(store.s3mq(command), &gateway).run().failure(1))
 }
 
 #[test]
 fn a_bucket_may_demand_encryption() {
     let denied = ["403 Forbidden", "AccessDenied", "Denied"];
-    demands("x-amz-server-side-encryption: AES256", denied, "AWS_SERVER_SIDE_ENCRYPTION", "aes256");
+    snapshot!(demands(
+        "x-amz-server-side-encryption: AES256",
+        denied,
+        "AWS_SERVER_SIDE_ENCRYPTION",
+        "aes256"
+    ));
 }
 
 #[test]
 fn a_bucket_may_demand_a_kms_key() {
     let denied = ["404 Not Found", "kms:KeyNotFound", "No such key"];
-    demands("x-amz-server-side-encryption-aws-kms-key-id: ours", denied, "AWS_SSE_KMS_KEY_ID", "ours");
+    snapshot!(demands(
+        "x-amz-server-side-encryption-aws-kms-key-id: ours",
+        denied,
+        "AWS_SSE_KMS_KEY_ID",
+        "ours"
+    ));
 }
 
 #[test]
 fn a_bucket_may_demand_checksums() {
     let invalid = ["400 Bad Request", "InvalidRequest", "Send Content-MD5 or a checksum"];
-    demands("x-amz-checksum-sha256: ", invalid, "AWS_CHECKSUM_ALGORITHM", "SHA256");
+    snapshot!(demands("x-amz-checksum-sha256: ", invalid, "AWS_CHECKSUM_ALGORITHM", "SHA256"));
 }
 
 #[test]
 fn wrong_settings_are_refused_by_name() {
     let store = Store::start();
     let check = |encryption| store.s3mq("check").env("AWS_SERVER_SIDE_ENCRYPTION", encryption);
-    check("yes").run().refuses(&["AWS_SERVER_SIDE_ENCRYPTION", "AES256"]);
-    check("AES256").env("AWS_SSE_KMS_KEY_ID", "key").run().refuses(&["AWS_SSE_KMS_KEY_ID", "aws:kms"]);
-    check("").env("AWS_CHECKSUM_ALGORITHM", "MD4").run().refuses(&["AWS_CHECKSUM_ALGORITHM", "SHA256"]);
+    snapshot!([
+        check("yes").run().refusal(),
+        check("AES256").env("AWS_SSE_KMS_KEY_ID", "key").run().refusal(),
+        check("").env("AWS_CHECKSUM_ALGORITHM", "MD4").run().refusal()
+    ]);
 }
 
 #[tokio::test]

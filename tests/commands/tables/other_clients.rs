@@ -4,9 +4,11 @@
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
+use crate::snapshot_of_every_store;
 use crate::support::common::python::*;
 use crate::support::common::streams::*;
 use crate::support::common::{TestStore, fresh_path};
+use crate::support::tables::s3mq_on;
 use rustix::process::{Pid, Signal, kill_process};
 use s3mq_queue::{Consumer, ConsumerOptions, Received};
 use s3mq_server::{Config, Faults, Server};
@@ -133,17 +135,10 @@ async fn a_table_without_a_column_is_refused_to_a_producer_that_needs_it(store: 
     let path = fresh_path("without-columns");
     let produce = ["producer", "--lake-path", &path, "--rate", "10", "--messages", "1"];
     stdout(run(&mut s3mq(store, &produce)), 0);
-    for (flags, column) in [(["--keys", "5"], "key"), (["--payload-file", "Cargo.toml"], "due_us")] {
-        let (command, output) = run(s3mq(store, &produce).args(flags));
-        let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-        stdout((command, output), 1);
-        assert_eq!(stderr.lines().count(), 1, "{stderr}");
-        for words in
-            [format!("no column `{column}`"), format!("another --lake-path, or leave {} out", flags[0])]
-        {
-            assert!(stderr.contains(&words), "{stderr}");
-        }
-    }
+    let flags = [["--keys", "5"], ["--payload-file", &format!("{}/Cargo.toml", crate::ROOT)]];
+    snapshot_of_every_store!(
+        flags.map(|flags| s3mq_on(store, "").args(produce).args(flags).run().failure(1))
+    );
 }
 
 async fn python_reads_a_preloaded_table_with_its_checkpoints(store: &TestStore) {
@@ -225,8 +220,10 @@ async fn a_table_that_python_optimizes_is_delivered_once(store: &TestStore) {
         let script = "print(DeltaTable(uri, storage_options=options).optimize.compact()['numFilesAdded'])";
         assert_eq!(run_python(store, &path, script).trim(), "1");
     }
-    let (_, round) = run(&mut s3mq(store, &["maintain", "--lake-path", &path, "--retention", "1h"]));
-    assert!(String::from_utf8_lossy(&round.stderr).contains("DELETE, messages stay for longer"), "{round:?}");
+    snapshot_of_every_store!([s3mq_on(store, "maintain --retention 1h --lake-path")
+        .arg(&path)
+        .run()
+        .errors()]);
     let out = run(&mut s3mq(store, &["consumer", "--lake-path", &path, "--producers", "2"]));
     let event = last_event(&stdout(out, 0));
     assert_eq!(event["received"], 300);
@@ -381,10 +378,7 @@ for n in (3, 4):
 "#;
     run_python(store, &path, script);
     let arguments = ["consumer", "--lake-path", &path, "--expected-messages", "7"];
-    let (command, output) = run(&mut s3mq(store, &arguments));
-    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-    stdout((command, output), 1);
-    assert!(stderr.contains("version 1 removes rows"), "{stderr}");
+    snapshot_of_every_store!([s3mq_on(store, "").args(arguments).run().exits(1).errors()]);
     let event = last_event(&stdout(run(s3mq(store, &arguments).arg("--ignore-removes")), 0));
     assert_eq!(event["received"], 7);
     let snapshot = ["consumer", "--lake-path", &path, "--start", "snapshot", "--expected-messages", "4"];
@@ -395,11 +389,8 @@ async fn a_producer_does_not_write_to_a_table_that_is_not_its_own(store: &TestSt
     let path = fresh_path("not-ours");
     let script = r#"write_deltalake(uri, pa.table({"data": pa.array([b"x"]), "other": pa.array([1])}), storage_options=options)"#;
     run_python(store, &path, script);
-    let (command, output) =
-        run(&mut s3mq(store, &["producer", "--lake-path", &path, "--rate", "10", "--messages", "1"]));
-    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-    stdout((command, output), 1);
-    assert!(stderr.contains("no column `producer`"), "{stderr}");
+    let producer = s3mq_on(store, "producer --rate 10 --messages 1 --lake-path").arg(path).run();
+    snapshot_of_every_store!([producer.exits(1).errors()]);
 }
 
 async fn a_subscription_outlives_a_vacuum_by_python(store: &TestStore) {

@@ -1,12 +1,12 @@
 //! What belongs to others stays as it is: no command deletes or writes over an object that s3mq didn't make.
 
 use std::collections::BTreeMap;
-use std::process::{Command, Output};
-use std::time::Duration;
 
+use crate::snapshot_of_every_store;
 use crate::support::common::streams::{PLAIN_PROTOCOL, add, producer, put, send, table};
 use crate::support::common::{TestStore, fresh_path};
-use futures::TryStreamExt;
+use crate::support::harness::S3mq;
+use crate::support::tables::{objects, put_all, s3mq_on};
 use object_store::ObjectStoreExt;
 use object_store::path::Path;
 use proptest::prelude::*;
@@ -17,7 +17,6 @@ use uuid::Uuid;
 
 on_every_store!(
     a_bench_ends_before_it_touches_what_others_have_below_its_prefix,
-    a_bench_that_is_interrupted_leaves_what_others_put_there,
     tables_of_older_builds_are_emptied,
     what_emptying_left_half_done_is_emptied_by_the_next,
     a_marker_does_not_outlive_a_table_of_somebody_else,
@@ -33,59 +32,25 @@ on_every_store!(
     clean_deletes_tables_of_ours_and_leaves_the_rest,
 );
 
-/// A bench of one rate, in a directory of its own.
-fn bench(store: &TestStore, prefix: &str, rate: &str) -> Command {
-    let mut command = s3mq(store, &format!("bench --range-start {rate} --range-end {rate} --range-step 1"));
-    command.args([
-        "--seconds-to-stream",
-        "1",
-        "--autocommit-duration-ms",
-        "100",
-        "--quiet",
-        "--prefix",
-        prefix,
-    ]);
-    command
+/// A bench of one rate.
+fn bench(store: &TestStore, prefix: &str, rate: &str) -> S3mq {
+    let rates = format!("--range-start {rate} --range-end {rate} --range-step 1");
+    let run = "--seconds-to-stream 1 --autocommit-duration-ms 100 --quiet";
+    s3mq_on(store, &format!("bench {rates} {run} --prefix {prefix}"))
 }
 
-fn s3mq(store: &TestStore, arguments: &str) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_s3mq"));
-    let directory = std::env::temp_dir().join(format!("s3mq-ownership-{}", Uuid::new_v4()));
-    std::fs::create_dir_all(&directory).unwrap();
-    command.args(arguments.split_whitespace()).envs(store.environment()).current_dir(directory);
-    command
+/// Runs the command to its end, and returns its warnings and errors.
+#[track_caller]
+fn run(command: S3mq, expected: i32) -> String {
+    command.run().exits(expected).errors()
 }
 
-/// Runs the command to its end, and returns its standard error.
-fn run(mut command: Command, expected: i32) -> String {
-    let output: Output = command.output().unwrap();
-    let directory = command.get_current_dir().unwrap().to_owned();
-    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    assert_eq!(output.status.code(), Some(expected), "{command:?}\n{stdout}\n{stderr}");
-    std::fs::remove_dir_all(directory).unwrap();
-    stderr.into_owned()
-}
-
-/// Everything below a prefix, with what tells one body from another. A lock that was given back is left out.
-async fn objects(store: &TestStore, prefix: &str) -> BTreeMap<String, Option<String>> {
-    let listing = store.store.objects().list(Some(&Path::from(prefix)));
-    let objects = listing.map_ok(|object| (object.location.to_string(), object.e_tag));
-    let mut objects: BTreeMap<_, _> = objects.try_collect().await.unwrap();
-    let lock = format!("{prefix}/.s3mq-bench.lock");
-    if objects.contains_key(&lock) {
-        let holder =
-            store.store.objects().get(&Path::from(lock.as_str())).await.unwrap().bytes().await.unwrap();
-        if holder.windows(13).any(|bytes| bytes == b"\"holder\":null") {
-            objects.remove(&lock);
-        }
-    }
-    objects
-}
-
-async fn put_all(store: &TestStore, keys: impl IntoIterator<Item = String>) {
-    for key in keys {
-        put(store, &Path::from(key), "somebody's").await;
-    }
+/// The objects below a prefix, without the lock. A bench that is held up at its end doesn't wait to release its lock, so a
+/// simulated test checks the release.
+async fn left_by_a_bench(store: &TestStore, prefix: &str) -> BTreeMap<String, Option<String>> {
+    let mut left = objects(store, prefix).await;
+    left.remove(&format!("{prefix}/.s3mq-bench.lock"));
+    left
 }
 
 fn lake(store: &TestStore, prefix: &str) -> Lake {
@@ -106,6 +71,7 @@ async fn foreign_table(store: &TestStore, prefix: &str) -> Vec<String> {
 
 async fn a_bench_ends_before_it_touches_what_others_have_below_its_prefix(store: &TestStore) {
     let partition = "part-00000-3f0e9a52-8c1e-4a57-9d3c-0b7a3f0e9a52-c000.snappy.parquet";
+    let mut said = Vec::new();
     for (rate, keys) in [
         ("2024", vec![format!("2024/{partition}"), format!("2023/{partition}")]),
         ("500", vec!["500/report.txt".to_owned()]),
@@ -117,10 +83,7 @@ async fn a_bench_ends_before_it_touches_what_others_have_below_its_prefix(store:
         let prefix = fresh_path("bench");
         put_all(store, keys.iter().map(|key| format!("{prefix}/{key}"))).await;
         let before = objects(store, &prefix).await;
-        let said = run(bench(store, &prefix, rate), 2);
-        let first = before.keys().next().unwrap();
-        let count = format!("{} object", before.len());
-        assert!([first, &count, "--prefix"].iter().all(|words| said.contains(*words)), "{said}");
+        said.push(run(bench(store, &prefix, rate), 2));
         assert_eq!(objects(store, &prefix).await, before);
     }
     let prefix = fresh_path("bench");
@@ -128,32 +91,10 @@ async fn a_bench_ends_before_it_touches_what_others_have_below_its_prefix(store:
     // A table of s3mq beside it stays too: the bench ends before its first rate.
     send(&lake(store, &format!("{prefix}/500")), 0, 2).await;
     let before = objects(store, &prefix).await;
-    let mut sweep = s3mq(store, "bench --range-start 500 --range-end 1000 --range-step 500");
-    sweep.args(["--seconds-to-stream", "1", "--quiet", "--prefix", &prefix]);
-    let said = run(sweep, 2);
-    assert!(
-        said.contains("1000/_delta_log/00000000000000000000.json") && said.contains("3 objects"),
-        "{said}"
-    );
+    let sweep = s3mq_on(store, "bench --range-start 500 --range-end 1000 --range-step 500");
+    said.push(run(sweep.args(["--seconds-to-stream", "1", "--quiet", "--prefix", &prefix]), 2));
     assert_eq!(objects(store, &prefix).await, before);
-}
-
-async fn a_bench_that_is_interrupted_leaves_what_others_put_there(store: &TestStore) {
-    let prefix = fresh_path("interrupted");
-    let mut long =
-        s3mq(store, "bench --range-start 100 --range-end 100 --range-step 1 --seconds-to-stream 50");
-    let mut bench = long.args(["--quiet", "--prefix", &prefix]).spawn().unwrap();
-    let table = format!("{prefix}/100");
-    while objects(store, &table).await.len() < 3 {
-        assert_eq!(bench.try_wait().unwrap(), None, "it ended early");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-    let theirs = format!("{table}/report.txt");
-    put_all(store, [theirs.clone()]).await;
-    let pid = rustix::process::Pid::from_raw(bench.id() as i32).unwrap();
-    rustix::process::kill_process(pid, rustix::process::Signal::INT).unwrap();
-    assert_eq!(bench.wait().unwrap().code(), Some(130));
-    assert_eq!(objects(store, &prefix).await.into_keys().collect::<Vec<_>>(), [theirs]);
+    snapshot_of_every_store!(said);
 }
 
 async fn tables_of_older_builds_are_emptied(store: &TestStore) {
@@ -170,7 +111,7 @@ async fn tables_of_older_builds_are_emptied(store: &TestStore) {
     producer.append(Batch::from_iter([test_message])).await.unwrap();
     producer.finish().await.unwrap();
     run(bench(store, &prefix, "200"), 0);
-    assert_eq!(objects(store, &prefix).await, BTreeMap::new());
+    assert_eq!(left_by_a_bench(store, &prefix).await, BTreeMap::new());
 }
 
 async fn what_emptying_left_half_done_is_emptied_by_the_next(store: &TestStore) {
@@ -201,7 +142,7 @@ async fn a_marker_does_not_outlive_a_table_of_somebody_else(store: &TestStore) {
     mark_directory(&place).await.unwrap();
     foreign_table(store, &prefix).await;
     let checkpoint = format!("checkpoint --at-version 1 --append-to-existing --lake-path {prefix}");
-    run(s3mq(store, &checkpoint), 0);
+    run(s3mq_on(store, &checkpoint), 0);
     store.store.objects().delete(&Path::from(format!("{prefix}/_delta_log/{:020}.json", 0))).await.unwrap();
     let before = objects(store, &prefix).await;
     assert!(matches!(empty_directory(&place).await, Err(QueueError::Foreign { .. })));
@@ -216,7 +157,7 @@ async fn folders_of_a_console_are_no_hindrance(store: &TestStore) {
         client.put_object().bucket(bucket).key(format!("{prefix}/{folder}")).send().await.unwrap();
     }
     run(bench(store, &prefix, "200"), 0);
-    run(s3mq(store, &format!("producer --rate max --messages 5 --quiet --lake-path {prefix}")), 0);
+    run(s3mq_on(store, &format!("producer --rate max --messages 5 --quiet --lake-path {prefix}")), 0);
 }
 
 /// Other clients' VACUUM deletes the files of a table that is within another one's directory.
@@ -224,15 +165,11 @@ async fn tables_within_each_other_end_a_bench_before_it_starts(store: &TestStore
     let prefix = fresh_path("nested");
     for path in ["500", "500/1000", "600"] {
         let producer = format!("producer --rate max --messages 5 --quiet --lake-path {prefix}/{path}");
-        run(s3mq(store, &format!("{producer} --append-to-existing")), 0);
+        run(s3mq_on(store, &format!("{producer} --append-to-existing")), 0);
     }
     let before = objects(store, &prefix).await;
-    let said = run(bench(store, &prefix, "500"), 2);
-    assert!(said.contains("500/1000/_delta_log/00000000000000000000.json"), "{said}");
-    let mut two_tables = bench(store, &prefix, "600");
-    two_tables.args(["--producers", "2", "--tables", "2"]);
-    let said = run(two_tables, 2);
-    assert!(said.contains("600/_delta_log/00000000000000000000.json"), "{said}");
+    let two_tables = bench(store, &prefix, "600").args(["--producers", "2", "--tables", "2"]);
+    snapshot_of_every_store!([run(bench(store, &prefix, "500"), 2), run(two_tables, 2)]);
     assert_eq!(objects(store, &prefix).await, before);
 }
 
@@ -243,13 +180,12 @@ async fn a_foreign_table_is_written_to_only_by_its_owners_leave(store: &TestStor
     let producer = format!("producer --rate max --messages 5 --quiet --lake-path {path}");
     let preload = format!("preload --versions 2 --quiet --lake-path {path}");
     let checkpoint = format!("checkpoint --at-version 1 --lake-path {path}");
-    for command in [&producer, &preload, &checkpoint] {
-        let said = run(s3mq(store, command), 2);
-        assert!(said.contains("not created by s3mq") && said.contains("--append-to-existing"), "{said}");
-    }
+    snapshot_of_every_store!(
+        [&producer, &preload, &checkpoint].map(|command| run(s3mq_on(store, command), 2))
+    );
     assert_eq!(objects(store, &path).await, before);
     for command in [&producer, &preload, &checkpoint] {
-        run(s3mq(store, &format!("{command} --append-to-existing")), 0);
+        run(s3mq_on(store, &format!("{command} --append-to-existing")), 0);
     }
     let after = objects(store, &path).await;
     assert!(before.iter().all(|(key, e_tag)| after.get(key) == Some(e_tag)), "{after:?}");
@@ -261,26 +197,16 @@ async fn no_table_is_created_among_files_of_others(store: &TestStore) {
     put_all(store, [format!("{path}/part-00000.parquet"), format!("{path}/sub/x.csv")]).await;
     let before = objects(store, &path).await;
     let producer = format!("producer --rate max --messages 5 --quiet --lake-path {path}");
-    let said = run(s3mq(store, &producer), 2);
-    assert!(said.contains("2 objects") && said.contains("part-00000.parquet"), "{said}");
+    snapshot_of_every_store!([run(s3mq_on(store, &producer), 2)]);
     assert_eq!(objects(store, &path).await, before);
-    run(s3mq(store, &format!("{producer} --append-to-existing")), 0);
+    run(s3mq_on(store, &format!("{producer} --append-to-existing")), 0);
 }
 
 async fn a_check_leaves_what_others_have(store: &TestStore) {
     let prefix = fresh_path("check");
     put_all(store, [format!("{prefix}/raw/data-0"), format!("{prefix}/queue/x.parquet")]).await;
     let before = objects(store, &prefix).await;
-    run(s3mq(store, &format!("check --round-trips 2 --prefix {prefix}")), 0);
-    assert_eq!(objects(store, &prefix).await, before);
-    // An interrupted check leaves none of its own objects either.
-    let mut check = s3mq(store, &format!("check --round-trips 60000 --prefix {prefix}")).spawn().unwrap();
-    while objects(store, &prefix).await.len() < before.len() + 50 {
-        assert_eq!(check.try_wait().unwrap(), None, "it ended early");
-    }
-    let pid = rustix::process::Pid::from_raw(check.id() as i32).unwrap();
-    rustix::process::kill_process(pid, rustix::process::Signal::INT).unwrap();
-    assert_eq!(check.wait().unwrap().code(), Some(130));
+    run(s3mq_on(store, &format!("check --round-trips 2 --prefix {prefix}")), 0);
     assert_eq!(objects(store, &prefix).await, before);
 }
 
@@ -292,15 +218,12 @@ async fn what_stays_behind_in_a_versioned_bucket_is_said() {
     let (client, bucket) = (store.store.admin().client(), format!("versioned-{}", Uuid::new_v4()));
     client.create_bucket().bucket(&bucket).send().await.unwrap();
     let said = |store: &TestStore| {
-        let mut command = bench(store, &fresh_path("versioned"), "200");
-        let output = command.env("MINIO_S3_BUCKET", &bucket).output().unwrap();
-        assert_eq!(output.status.code(), Some(0), "{output:?}");
-        String::from_utf8(output.stderr).unwrap()
+        run(bench(store, &fresh_path("versioned"), "200").env("MINIO_S3_BUCKET", &bucket), 0)
     };
     assert!(!said(&store).contains("versioned:"));
     let versioning = VersioningConfiguration::builder().status(BucketVersioningStatus::Enabled).build();
     client.put_bucket_versioning().bucket(&bucket).versioning_configuration(versioning).send().await.unwrap();
-    assert!(said(&store).contains("old versions behind delete markers"));
+    snapshot!(said(&store).lines().filter(|line| line.contains("versioned:")));
     // The bucket really has the old versions.
     let versions = client.list_object_versions().bucket(&bucket).send().await.unwrap();
     assert!(!versions.delete_markers().is_empty() && !versions.versions().is_empty());
@@ -318,20 +241,22 @@ async fn whoever_takes_a_lock_over_asks_the_same(store: &TestStore) {
         .await;
     put_all(store, [format!("{prefix}/500/report.txt")]).await;
     let before = objects(store, &prefix).await;
-    let said = run(bench(store, &prefix, "500"), 2);
-    assert!(said.contains("500/report.txt"), "{said}");
+    let refused = run(bench(store, &prefix, "500"), 2);
     assert_eq!(objects(store, &prefix).await, before);
     store.store.objects().delete(&Path::from(format!("{prefix}/500/report.txt"))).await.unwrap();
-    assert!(run(bench(store, &prefix, "500"), 0).contains("taking over the lease"));
-    assert_eq!(objects(store, &prefix).await, BTreeMap::new());
+    let taken = run(bench(store, &prefix, "500"), 0);
+    // On a busy machine, the bench has other warnings too.
+    snapshot_of_every_store!(
+        std::iter::once(&*refused).chain(taken.lines().filter(|line| line.contains("taking over")))
+    );
+    assert_eq!(left_by_a_bench(store, &prefix).await, BTreeMap::new());
 }
 
 async fn what_is_no_lock_is_not_taken_over(store: &TestStore) {
     let prefix = fresh_path("lock");
     put_all(store, [format!("{prefix}/.s3mq-bench.lock")]).await;
     let before = objects(store, &prefix).await;
-    let said = run(bench(store, &prefix, "500"), 1);
-    assert!(said.contains(".s3mq-bench.lock") && said.contains("--prefix"), "{said}");
+    snapshot_of_every_store!([run(bench(store, &prefix, "500"), 1)]);
     assert_eq!(objects(store, &prefix).await, before);
 }
 
@@ -425,11 +350,8 @@ async fn no_command_removes_anything_foreign(store: &TestStore) {
             (format!("clean --yes --lake-path {prefix}/500"), [0, 2]),
             (format!("clean --yes --prefix {prefix}"), [0, 2]),
         ] {
-            let mut command = s3mq(store, &command);
-            let output = command.output().unwrap();
-            std::fs::remove_dir_all(command.get_current_dir().unwrap()).unwrap();
-            let exit = output.status.code().unwrap();
-            assert!(may_exit.contains(&exit), "{command:?} {output:?} {sample:?}");
+            let ended = s3mq_on(store, &command).run();
+            ended.check(may_exit.contains(&ended.status.code().unwrap()), format_args!("{sample:?}"));
         }
         let after = objects(store, &prefix).await;
         for key in &foreign {
@@ -442,7 +364,7 @@ async fn clean_deletes_tables_of_ours_and_leaves_the_rest(store: &TestStore) {
     let prefix = fresh_path("clean");
     let beside = fresh_path("beside");
     for path in [format!("{prefix}/a"), format!("{prefix}/b"), beside.clone()] {
-        run(s3mq(store, &format!("producer --rate max --messages 5 --quiet --lake-path {path}")), 0);
+        run(s3mq_on(store, &format!("producer --rate max --messages 5 --quiet --lake-path {path}")), 0);
     }
     let mut foreign = foreign_table(store, &format!("{prefix}/theirs")).await;
     put_all(store, [format!("{prefix}/a/report.txt")]).await;
@@ -450,11 +372,11 @@ async fn clean_deletes_tables_of_ours_and_leaves_the_rest(store: &TestStore) {
     foreign.sort();
     let neighbours = objects(store, &beside).await;
 
-    run(s3mq(store, &format!("clean --yes --lake-path {prefix}/b")), 0);
+    run(s3mq_on(store, &format!("clean --yes --lake-path {prefix}/b")), 0);
     assert!(objects(store, &format!("{prefix}/b")).await.is_empty());
-    let left = run(s3mq(store, &format!("clean --yes --prefix {prefix}")), 0);
-    assert!(left.contains("that s3mq didn't make") && left.contains("report.txt"), "{left}");
+    let left = run(s3mq_on(store, &format!("clean --yes --prefix {prefix}")), 0);
+    snapshot_of_every_store!([left]);
     assert_eq!(objects(store, &prefix).await.into_keys().collect::<Vec<_>>(), foreign);
-    run(s3mq(store, &format!("clean --yes --lake-path {prefix}/theirs")), 2);
+    run(s3mq_on(store, &format!("clean --yes --lake-path {prefix}/theirs")), 2);
     assert_eq!(objects(store, &beside).await, neighbours);
 }

@@ -1,29 +1,24 @@
 //! What a bench does with a table that lacks its mark, as those of releases before 0.1.5 do.
 
-use std::process::Command;
-
 use s3mq_queue::{Batch, Lake};
 
 use crate::support::common::TestStore;
 use crate::support::common::streams::{data_files, producer};
+use crate::support::tables::s3mq_on;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_bench_empties_it_only_if_each_message_is_a_test_message() {
     let now = format!("{}.000000 abc", s3mq_clock::wall_us() / 1_000_000);
     for (last, code, files_left) in [(&*now, 0, 0), ("an order", 2, 1), ("1000000000.000000 long ago", 2, 1)]
     {
-        let (store, directory) = (TestStore::embedded().await, tempfile::tempdir().unwrap());
+        let store = TestStore::embedded().await;
         let lake = Lake::new(&store.store.clone().with_hedging(false), "runs/100".parse().unwrap()).unwrap();
         let mut producer = producer(&lake, 0).await;
         producer.append(Batch::from_iter([&*now, last])).await.unwrap();
         producer.finish().await.unwrap();
-        let mut bench = Command::new(env!("CARGO_BIN_EXE_s3mq"));
-        bench.args("bench --prefix runs --rate 100 --duration 1s --commit-interval 100ms".split(' '));
-        let output = bench.envs(store.environment()).current_dir(&directory).output().unwrap();
-        assert_eq!(
-            (output.status.code(), data_files(&store, &lake).await.len()),
-            (Some(code), files_left),
-            "{output:?}"
-        );
+        let bench =
+            s3mq_on(&store, "bench --prefix runs --rate 100 --duration 1s --commit-interval 100ms").run();
+        bench.exits(code);
+        assert_eq!(data_files(&store, &lake).await.len(), files_left, "{bench}");
     }
 }

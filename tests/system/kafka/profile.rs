@@ -11,6 +11,7 @@ use rdkafka::{Offset, TopicPartitionList};
 use toml::Table;
 
 use super::broker::{Broker, TIMEOUT, config, file, variable};
+use crate::support::closed_port::closed_address;
 use crate::support::harness::{Finished, s3mq};
 use crate::support::processes::wait_for;
 
@@ -212,4 +213,11 @@ fn the_describe_acl_is_enough_for_the_rates() {
     assert_eq!(keys, ["average-rate", "kafka-partitions", "kafka-replication-factor", "rate"]);
     assert_eq!(profile.files(), ["guest"]);
     profile.check(!profile.stdout.contains("secret"), "a secret is shown");
+}
+
+#[test]
+fn a_profile_replaces_no_file() {
+    let command =
+        format!("profile --kafka-bootstrap {} --kafka-topic orders --save-payloads .", closed_address());
+    snapshot!([s3mq(&command).run().refusal()]);
 }

@@ -3,7 +3,6 @@
 use object_store::ObjectStoreExt;
 use s3mq_queue::{StartAt, Subscription};
 
-use super::following::{Foreign, plain};
 use super::*;
 
 const ROWS: [&str; 3] = [r#"{"id":1,"data":null}"#, r#"{"id":2,"data":"x"}"#, r#"{"id":3,"data":"y"}"#];
@@ -40,8 +39,7 @@ async fn a_subscription_keeps_its_choice_of_rows_or_bytes() {
     assert!(as_bytes.unwrap_err().to_string().contains("created to deliver rows"));
 
     assert_eq!(receive(store, lake, &["--subscription", "bytes", "--count", "1"]), ["x"]);
-    let (code, _, errors) = s3mq(store, lake, &["receive", "--subscription", "bytes", "--rows"], b"");
-    assert!(code == 2 && errors.contains("created to deliver the bytes"), "{errors}");
+    snapshot!([s3mq(store, lake, &["receive", "--subscription", "bytes", "--rows"], "").exits(2).errors()]);
     assert_eq!(receive(store, lake, &["--subscription", "bytes"]), ["y"]);
 }
 
@@ -52,18 +50,14 @@ async fn what_bytes_leave_out_is_warned_of_once() {
     let mut with_null = Foreign::new(store, plain(&only_data)).await;
     with_null.add(&only_data, [r#"{"data":"x"}"#, "{}", r#"{"data":"y"}"#]).await;
     let ours = crate::support::common::streams::lake(store, "ours");
-    assert_eq!(s3mq(store, &ours, &["send", "-K", ":"], b"a:x\nb:y\n").0, 0);
-    for (lake, warnings, named) in
-        [(table(store).await, 1, "(id)"), (with_null.lake, 1, "is null"), (ours, 0, "")]
-    {
+    s3mq(store, &ours, &["send", "-K", ":"], "a:x\nb:y\n").exits(0);
+    let mut said = Vec::new();
+    for lake in [table(store).await, with_null.lake, ours] {
         for arguments in [&["receive"][..], &["receive", "--subscription", "s"]] {
-            let (code, output, errors) = s3mq(store, &lake, arguments, b"");
-            assert_eq!(
-                (code, &*output, errors.matches("--rows").count()),
-                (0, "x\ny\n", warnings),
-                "{errors}"
-            );
-            assert!(errors.contains(named), "{errors}");
+            let received = s3mq(store, &lake, arguments, "");
+            assert_eq!(received.exits(0).stdout, "x\ny\n");
+            said.push(received.errors());
         }
     }
+    snapshot!(said);
 }

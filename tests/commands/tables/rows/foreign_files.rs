@@ -7,7 +7,6 @@ use parquet::file::metadata::KeyValue;
 use parquet::file::properties::WriterProperties;
 use s3mq_queue::rows::{RowBuilder, Schema};
 
-use super::following::{Foreign, file, plain};
 use super::*;
 use crate::support::common::streams::{add, put_bytes};
 
@@ -20,16 +19,16 @@ async fn a_wrong_number_of_rows_is_named() {
     let total = intact.windows(4).position(|bytes| bytes == [0x16, 6, 0x19, 0x1c]).unwrap();
     let mut without_total = intact.clone();
     without_total[total + 1] = 0;
-    for (file, source) in [(intact, "the log"), (without_total, "its footer")] {
+    let mut said = Vec::new();
+    for file in [intact, without_total] {
         let mut table = Foreign::new(store, plain(&orders())).await;
         put_bytes(store, &format!("{}/a.parquet", prefix(&table.lake)).into(), file).await;
         table.commit(&[add("a.parquet", 0).parse().unwrap()]).await;
         for arguments in [&["receive"][..], &["receive", "--subscription", "s"]] {
-            let (code, _, errors) = s3mq(store, &table.lake, arguments, b"");
-            let cause = format!("3 rows instead of 0, the number in {source}): an unknown number");
-            assert!(code == 3 && errors.contains(&cause), "{arguments:?}: {code}, {errors}");
+            said.push(s3mq(store, &table.lake, arguments, "").exits(3).errors());
         }
     }
+    snapshot!(said);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -43,11 +42,12 @@ async fn the_legacy_calendar_of_spark_is_converted_or_named() {
     rows.push_json(stored.as_bytes()).unwrap();
     let rows = rows.finish();
     let legacy = |zone| vec![("version", "3.5.0"), ("legacyDateTime", ""), ("timeZone", zone)];
-    for (footer, expected_code, expected) in [
-        (vec![("version", "3.5.0")], 0, stored),
-        (legacy("Etc/UTC"), 0, meant),
-        (legacy("Europe/Oslo"), 1, "legacy calendar"),
-        (vec![("version", "2.4.8")], 1, "legacy calendar"),
+    let mut said = Vec::new();
+    for (footer, expected) in [
+        (vec![("version", "3.5.0")], Some(stored)),
+        (legacy("Etc/UTC"), Some(meant)),
+        (legacy("Europe/Oslo"), None),
+        (vec![("version", "2.4.8")], None),
     ] {
         let pairs = footer
             .iter()
@@ -55,10 +55,13 @@ async fn the_legacy_calendar_of_spark_is_converted_or_named() {
         let properties = WriterProperties::builder().set_key_value_metadata(Some(pairs.collect())).build();
         let mut table = Foreign::new(store, plain(&schema)).await;
         table.add_file(file(&rows, properties), json!({})).await;
-        let (code, output, errors) = s3mq(store, &table.lake, &["receive"], b"");
-        let said = output + &errors;
-        assert!(code == expected_code && said.contains(expected), "{footer:?}: {code}, {said}");
+        let received = s3mq(store, &table.lake, &["receive"], "");
+        match expected {
+            Some(row) => assert_eq!(received.exits(0).stdout.trim_end(), row, "{footer:?}"),
+            None => said.push(received.exits(1).errors()),
+        }
     }
+    snapshot!(said);
 }
 
 #[tokio::test(flavor = "multi_thread")]

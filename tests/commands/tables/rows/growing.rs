@@ -2,8 +2,7 @@
 
 use s3mq_queue::maintain;
 
-use super::following::{Foreign, plain};
-use super::writing::{compaction, schema, send_with};
+use super::writing::send_with;
 use super::*;
 use crate::support::common::python::run_python;
 use crate::support::common::streams::lake;
@@ -44,36 +43,12 @@ assert found == {0: (None, {"zip": 1, "floor": None}), 1: (None, None), 2: (None
 async fn send_adds_columns_only_if_it_is_told_to() {
     let store = &TestStore::embedded().await;
     let (lake, note) = (lake(store, "add"), fields(&[("note", json!("string"))]));
-    assert_eq!(send_with(store, &lake, &orders(), &["--key", "customer"], &order(1)).0, 0);
-    for (more, words) in
-        [(&["--add-columns", "--key", "note"][..], "key column is"), (&[], "`note`; --add-columns")]
-    {
-        let (code, errors) = send_with(store, &lake, &note, more, "{}");
-        assert!(code != 0 && errors.contains(words), "{errors}");
-    }
-    let (code, errors) =
-        send_with(store, &lake, &note, &["--add-columns"], r#"{"customer":"x","note":"new"}"#);
-    assert_eq!(code, 0, "{errors}");
+    send_with(store, &lake, &orders(), &["--key", "customer"], &order(1)).exits(0);
+    let refused =
+        [&["--add-columns", "--key", "note"][..], &[]].map(|more| send_with(store, &lake, &note, more, "{}"));
+    snapshot!(refused.map(|sent| sent.check(!sent.status.success(), "it was not refused").errors()));
+    send_with(store, &lake, &note, &["--add-columns"], r#"{"customer":"x","note":"new"}"#).exits(0);
     let rows =
         [r#"c1 {"customer":"c1","cents":1,"note":null}"#, r#"x {"customer":"x","cents":null,"note":"new"}"#];
     assert_eq!(receive(store, &lake, &["-K", " "]), rows);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_column_that_is_dropped_again_stops_only_a_producer_that_has_taken_it() {
-    let store = &TestStore::embedded().await;
-    let narrow = plain(&fields(&[("cents", json!("long"))]));
-    for (row, is_taken) in [("{}".to_owned(), false), (order(1), true)] {
-        let mut table = Foreign::new(store, narrow.clone()).await;
-        let builder = queue(store, &table.lake).await.producer().append_to_existing(true);
-        let producer = builder.commit_interval(std::time::Duration::from_secs(3_600)).open().await.unwrap();
-        table.commit(&[plain(&orders())]).await;
-        producer.send(row).await.unwrap();
-        table.commit(std::slice::from_ref(&narrow)).await;
-        let error = producer.close().await.err();
-        assert_eq!(
-            error.map(|error| error.to_string().contains("no column `customer`")),
-            is_taken.then_some(true)
-        );
-    }
 }

@@ -6,20 +6,21 @@ mod erasing;
 mod following;
 mod foreign_files;
 mod growing;
-mod low_level;
 mod new_ids;
 mod queries;
 mod rejected;
 mod writing;
 
-use std::io::Write;
-use std::process::{Command, Output, Stdio};
-
-use s3mq_queue::{Lake, Message, MessageBatch, Queue, QueueConsumer, QueueSubscription};
+use s3mq_queue::Lake;
 use serde_json::{Value, json};
 
 use crate::support::common::TestStore;
+use crate::support::common::retention::compaction;
+use crate::support::common::rows::*;
 use crate::support::common::streams::{DEADLINE, prefix};
+use crate::support::harness::Finished;
+use crate::support::messages::LONG_LEASE;
+use crate::support::tables::s3mq_on;
 
 /// A row with each type, as `receive` prints it: with extreme values, and with nulls.
 const EVERY_TYPE: [&str; 2] = [
@@ -44,62 +45,17 @@ every_type = pa.table({name: pa.array([value, None], kind) for name, kind, value
 ]})
 "#;
 
-/// Delta's form of a struct with these nullable fields.
-fn fields(fields: &[(&str, Value)]) -> Value {
-    let field = |(name, kind): &(&str, Value)| json!({ "name": name, "type": kind, "nullable": true, "metadata": {} });
-    json!({ "type": "struct", "fields": fields.iter().map(field).collect::<Vec<_>>() })
-}
-
-fn orders() -> Value {
-    fields(&[("customer", json!("string")), ("cents", json!("long"))])
-}
-
-/// The order with this number, of one of seven customers.
-fn order(number: usize) -> String {
-    format!(r#"{{"customer":"c{}","cents":{number}}}"#, number % 7)
-}
-
-async fn queue(store: &TestStore, lake: &Lake) -> Queue {
-    let variable = |name| store.environment().into_iter().find(|(is, _)| *is == name).unwrap().1;
-    let options = [
-        ("endpoint_url", variable("MINIO_S3_ENDPOINT")),
-        ("AWS_ACCESS_KEY_ID", variable("MINIO_S3_ACCESS_KEY")),
-        ("AWS_SECRET_ACCESS_KEY", variable("MINIO_S3_SECRET_ACCESS_KEY")),
-    ];
-    Queue::builder(&lake.describe()).options(options).open().await.unwrap()
-}
-
-fn text(message: &Message) -> &str {
-    str::from_utf8(message.data()).unwrap()
-}
-
-async fn next(subscription: &mut QueueSubscription) -> Message {
-    subscription.receive_timeout(DEADLINE).await.unwrap().expect("a message")
-}
-
-async fn next_batch(consumer: &mut QueueConsumer) -> MessageBatch {
-    tokio::time::timeout(DEADLINE, consumer.receive_batch(usize::MAX)).await.expect("messages").unwrap()
-}
-
-fn lines(batch: &MessageBatch) -> Vec<&str> {
-    batch.data().map(|json| str::from_utf8(json).unwrap()).collect()
-}
-
-/// Runs a command on a table, with this input. Returns its exit code, output and errors.
-fn s3mq(store: &TestStore, lake: &Lake, arguments: &[&str], input: &[u8]) -> (i32, String, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_s3mq"));
-    command.args(arguments).args(["--lake-path", &prefix(lake)]).envs(store.environment());
-    let mut child =
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    // A command that refuses its options reads nothing.
-    let _ = child.stdin.take().unwrap().write_all(input);
-    let Output { status, stdout, stderr } = child.wait_with_output().unwrap();
-    (status.code().unwrap(), String::from_utf8(stdout).unwrap(), String::from_utf8(stderr).unwrap())
+/// Runs a command on a table, with this input.
+fn s3mq(store: &TestStore, lake: &Lake, arguments: &[&str], input: &str) -> Finished {
+    let mut command = arguments.iter().fold(s3mq_on(store, ""), |command, argument| command.arg(argument));
+    if arguments[0] == "receive" && arguments.contains(&"--subscription") {
+        command = command.arg(LONG_LEASE);
+    }
+    command.args(["--lake-path", &prefix(lake)]).stdin_of(input).run()
 }
 
 /// The lines that `s3mq receive` prints.
 fn receive(store: &TestStore, lake: &Lake, arguments: &[&str]) -> Vec<String> {
-    let (code, output, errors) = s3mq(store, lake, &[&["receive"], arguments].concat(), b"");
-    assert_eq!(code, 0, "{errors}");
-    output.lines().map(str::to_owned).collect()
+    let received = s3mq(store, lake, &[&["receive"], arguments].concat(), "");
+    received.exits(0).stdout.lines().map(str::to_owned).collect()
 }

@@ -2,7 +2,6 @@
 
 use s3mq_queue::{CheckpointOptions, make_checkpoint};
 
-use super::following::{Foreign, metadata};
 use super::*;
 use crate::support::common::streams::clean;
 
@@ -10,6 +9,7 @@ use crate::support::common::streams::clean;
 async fn a_subscription_continues_or_stops_but_skips_nothing() {
     let store = &TestStore::embedded().await;
     let arguments = ["--subscription", "s", "--start", "latest"];
+    let mut said = Vec::new();
     // The log is cleaned up to a version: not at all, before the subscription's id came, before it went, and after it went.
     for (cleaned, properties, continues) in [
         (0, json!({}), true),
@@ -33,12 +33,14 @@ async fn a_subscription_continues_or_stops_but_skips_nothing() {
         make_checkpoint(&table.lake, cleaned, options).await.1.unwrap();
         clean(store, &table.lake, 0..cleaned).await;
         if !continues {
-            let (code, _, errors) = s3mq(store, &table.lake, &[&["receive"], &arguments[..]].concat(), b"");
-            assert!(code == 1 && errors.contains("seek the subscription to version 3"), "{errors}");
+            said.push(
+                s3mq(store, &table.lake, &[&["receive"], &arguments[..]].concat(), "").exits(1).errors(),
+            );
             queue(store, &table.lake).await.seek("s", s3mq_queue::StartAt::Version(3)).await.unwrap();
         }
         assert_eq!(receive(store, &table.lake, &arguments), [order(1)], "cleaned up to {cleaned}");
     }
+    snapshot!(said);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -53,7 +55,7 @@ async fn a_later_time_of_creation_is_no_proof_of_a_new_table() {
     let mut table = Foreign::new(store, with_id("saved")).await;
     let queue = queue(store, &table.lake).await;
     // A running consumer passes the second id, and keeps saving the first.
-    let mut running = queue.subscription("s").open().await.unwrap();
+    let mut running = queue.subscription("s").lease(DEADLINE).open().await.unwrap();
     table.commit(&[with_id("second")]).await;
     table.add(&orders(), [order(0)]).await;
     next(&mut running).await.ack();
@@ -62,6 +64,5 @@ async fn a_later_time_of_creation_is_no_proof_of_a_new_table() {
     make_checkpoint(&table.lake, 1, options).await.1.unwrap();
     clean(store, &table.lake, 0..1).await;
     table.commit(&[with_id("third")]).await;
-    let (code, _, errors) = s3mq(store, &table.lake, &["receive", "--subscription", "s"], b"");
-    assert!(code == 1 && errors.contains("its id has changed"), "{errors}");
+    snapshot!([s3mq(store, &table.lake, &["receive", "--subscription", "s"], "").exits(1).errors()]);
 }

@@ -2,7 +2,7 @@
 
 use s3mq_queue::{maintain, make_checkpoint};
 
-use super::writing::{DUCKDB, compaction, schema};
+use super::writing::DUCKDB;
 use super::*;
 use crate::support::common::python::run_python;
 use crate::support::common::streams::lake;

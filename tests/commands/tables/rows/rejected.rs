@@ -5,17 +5,17 @@ use tempfile::NamedTempFile;
 use super::writing::send_with;
 use super::*;
 use crate::support::common::streams::lake;
+use crate::support::harness::by;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_line_is_committed_or_saved_as_it_was() {
     let (store, file) = (&TestStore::embedded().await, NamedTempFile::new().unwrap());
     let (lake, path) = (lake(store, "rejected"), file.path().to_str().unwrap());
-    let (code, errors) = send_with(store, &lake, &orders(), &[], "1\n");
-    assert!(code == 2 && errors.contains("--rejected FILE"), "{errors}");
+    let mut said = Vec::new();
+    said.push(send_with(store, &lake, &orders(), &[], "1\n").exits(2).errors());
     // The inner object would fit.
     for spread in ["{\n\"a\": [\n{}\n]}\n", "{\"a\": [\n{}\n]}\n", "[\n{}\n]\n"] {
-        let (code, errors) = send_with(store, &lake, &orders(), &["--rejected", path], spread);
-        assert!(code == 2 && errors.contains("one record a line"), "{errors}");
+        said.push(send_with(store, &lake, &orders(), &["--rejected", path], spread).exits(2).errors());
     }
 
     std::fs::write(path, "half a line").unwrap();
@@ -27,9 +27,7 @@ async fn each_line_is_committed_or_saved_as_it_was() {
     };
     // More than one chunk.
     let input = Vec::from_iter((1..=6_000).map(line)).join("\n") + "\n";
-    let (code, errors) = send_with(store, &lake, &orders(), &["--rejected", path], &input);
-    assert!(code == 0 && errors.ends_with("lines rejected: 18, blank lines skipped: 6\n"), "{errors}");
-    assert_eq!(errors.matches("is saved in").count(), 1, "{errors}");
+    said.push(send_with(store, &lake, &orders(), &["--rejected", path], &input).exits(0).errors());
     let good = (1..=6_000).filter(|number| number % 1_000 > 3);
     assert_eq!(receive(store, &lake, &[]), Vec::from_iter(good.map(order)));
     let text = std::fs::read_to_string(path).unwrap();
@@ -40,14 +38,17 @@ async fn each_line_is_committed_or_saved_as_it_was() {
         Vec::from_iter(bad.map(|number| json!([number, line(number)])))
     );
     assert!(saved[1]["reason"].as_str().unwrap().starts_with("`note`: "));
+    snapshot!(said);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_line_without_a_key_is_saved_with_every_byte() {
     let (store, file) = (&TestStore::embedded().await, NamedTempFile::new().unwrap());
     let (lake, path) = (lake(store, "keyless"), file.path().to_str().unwrap());
-    let (code, _, errors) = s3mq(store, &lake, &["send", "-K:", "--rejected", path], b"a:1\n\xff:2\nc:3\n");
-    assert_eq!(code, 0, "{errors}");
+    let piped =
+        by(&["/bin/sh", "-c", r#"printf 'a:1\n\377:2\nc:3\n' | "$0" "$@""#, crate::PROGRAM], "send -K:");
+    let piped = store.environment().iter().fold(piped, |command, (name, value)| command.env(name, value));
+    piped.args(["--rejected", path, "--lake-path", &prefix(&lake)]).run().exits(0);
     assert_eq!(receive(store, &lake, &["-K:"]), ["a:1", "c:3"]);
     let saved: Value = std::fs::read_to_string(path).unwrap().parse().unwrap();
     assert_eq!(
@@ -56,12 +57,10 @@ async fn a_line_without_a_key_is_saved_with_every_byte() {
     );
 }
 
-#[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_committed_after_a_line_that_cannot_be_saved() {
     let store = &TestStore::embedded().await;
     let (lake, input) = (lake(store, "full"), format!("{}\nbad\n{}\n", order(1), order(3)));
-    let (code, errors) = send_with(store, &lake, &orders(), &["--rejected", "/dev/full"], &input);
-    assert!(code == 1 && errors.contains("cannot save line 2"), "{errors}");
+    snapshot!([send_with(store, &lake, &orders(), &["--rejected", "/dev/full"], &input).exits(1).errors()]);
     assert_eq!(receive(store, &lake, &[]), [order(1)]);
 }

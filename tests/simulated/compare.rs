@@ -1,0 +1,155 @@
+//! The findings of `s3mq compare`, `--repeat` and `--baseline`, which depend on the verdicts of the runs.
+//! scripts/compare_check.py measures whether a comparison finds what there is to find.
+
+use std::fs;
+
+use serde_json::Value;
+
+use crate::support::benches::{headline, recompute, without_figures};
+use crate::support::excerpts::lines_with;
+use crate::support::harness::{Finished, s3mq};
+use crate::support::snapshots::masked;
+
+const BENCH: &str = "bench --rate 3000 --seconds-to-stream 1 --autocommit-duration-ms 50 --quiet";
+
+/// Results of five runs, as `--repeat 5` leaves them, and of five more whose latencies are `factor` times as long.
+fn two_sets(bench: &Finished, factor: f64) {
+    for set in ["before", "after"] {
+        for run in 1..=5 {
+            fs::create_dir_all(bench.path(&format!("{set}/{run}"))).unwrap();
+            let mut result = bench.result(3000);
+            // Runs differ by themselves.
+            let factor = if set == "after" { factor } else { 1.0 } * (1.0 + 0.01 * f64::from(run));
+            for percentile in result["result"]["consumer"]["percentiles"].as_array_mut().unwrap() {
+                percentile["us"] = ((percentile["us"].as_f64().unwrap() * factor) as u64).into();
+            }
+            for name in ["p50_us", "p99_us"] {
+                let us = &mut result["result"]["consumer"]["latency"][name];
+                *us = ((us.as_f64().unwrap() * factor) as u64).into();
+            }
+            result["run"]["begun"] = format!("2026-01-01T00:0{run}:00Z").into();
+            fs::write(bench.path(&format!("{set}/{run}/3000.json")), result.to_string()).unwrap();
+        }
+    }
+}
+
+#[test]
+fn tells_a_difference_from_noise() {
+    let mut texts = Vec::new();
+    let bench = s3mq(BENCH).run();
+    bench.exits(0);
+    let compare =
+        |options: &str| s3mq(&format!("compare before after {options}")).in_directory_of(&bench).run();
+    let finding = |compared: &Finished, figure: &str| {
+        let row = compared.stdout.lines().find(|line| line.contains(figure)).map(str::to_owned);
+        row.and_then(|row| Some(row.split_whitespace().last()?.to_owned())).unwrap_or_default()
+    };
+    two_sets(&bench, 1.015);
+    let same = compare("--fail-on p99>10%");
+    same.exits(0).check(finding(&same, "p99") == "indistinguishable", "the same");
+
+    two_sets(&bench, 1.5);
+    let slower = compare("--fail-on p99>10%");
+    slower.exits(4).check(finding(&slower, "p99") == "worse", "worse");
+    slower.check(finding(&slower, "cost") == "indistinguishable", "the cost is the same");
+    texts.extend([slower.failure(4), lines_with(&same.stdout, "passes")]);
+    slower.check(!slower.stdout.contains("passes"), "the gate passes");
+    let markdown = compare("--markdown --fail-on p99>10%");
+    texts.push(without_figures(
+        &["**", "| 3000 | p99 |", "- failed"]
+            .map(|word| lines_with(&markdown.exits(4).stdout, word))
+            .join("\n"),
+    ));
+    compare("--fail-on p99>60%").exits(0);
+    // A figure that is unknown doesn't pass.
+    texts.push(compare("--fail-on p99.9>60%").exits(4).errors());
+    let faster = s3mq("compare after before --fail-on p99>0%").in_directory_of(&bench).run();
+    faster.exits(0).check(finding(&faster, "p99") == "better", "better");
+
+    // Two runs in each set are too few to show a difference.
+    let few = s3mq("compare before/1,before/2 after/1,after/2").in_directory_of(&bench).run();
+    texts.push(without_figures(&few.exits(0).transcript()));
+    texts.push(s3mq("compare before/1 after/1 --fail-on p99>10%").in_directory_of(&bench).run().failure(2));
+    texts.push(s3mq("compare before/1,before/1 after").in_directory_of(&bench).run().failure(2));
+    snapshot!(texts);
+}
+
+/// A figure that one run doesn't have, and a setting that only some runs have.
+#[test]
+fn a_figure_missing_from_a_run_fails_the_gate() {
+    let mut texts = Vec::new();
+    let bench = s3mq(BENCH).run();
+    bench.exits(0);
+    let compare =
+        |options: &str| s3mq(&format!("compare before after {options}")).in_directory_of(&bench).run();
+    let change = |run: &str, pointer: &str, value: Value| {
+        let mut result = bench.json(&format!("{run}/3000.json"));
+        *result.pointer_mut(pointer).unwrap() = value;
+        fs::write(bench.path(&format!("{run}/3000.json")), result.to_string()).unwrap();
+    };
+    two_sets(&bench, 1.0);
+    compare("--fail-on p99>10%").exits(0);
+    change("after/3", "/result/verdict/outcome", "collapsed".into());
+    let collapsed = compare("--fail-on p99>10%");
+    texts.push(collapsed.exits(4).errors());
+    change("after/3", "/result/verdict/outcome", "lossy".into());
+    let lossy = compare("--fail-on p99>10%");
+    // The loss comes first.
+    texts.extend(lossy.exits(3).stdout.lines().next().map(str::to_owned));
+    compare("").exits(0);
+    two_sets(&bench, 1.0);
+    change("before/1", "/run/keys", 5.into());
+    change("after/1", "/run/keys", 5.into());
+    texts.push(compare("").failure(2));
+    snapshot!(texts);
+}
+
+#[test]
+fn a_repeated_bench_is_a_set_and_can_be_held_against_another() {
+    let mut texts = Vec::new();
+    let first = s3mq(BENCH).arg("--repeat=2").run();
+    texts.push(without_figures(&first.exits(0).verdict()));
+    for run in ["1", "2"] {
+        first.read(&format!("benchmark-results/{run}/3000.json"));
+    }
+    let again = s3mq(BENCH).arg("--output-dir=new").in_directory_of(&first).run();
+    again.exits(0);
+    let second = s3mq(BENCH)
+        .args(["--repeat=2", "--output-dir=new"])
+        .arg("--baseline=benchmark-results")
+        .in_directory_of(&first)
+        .run();
+    texts.push(masked(
+        &lines_with(&second.exits(0).stdout, "can't tell"),
+        r"([a-z]\w+) .* % +",
+        "$1 [FIGURES] ",
+    ));
+    second.check(!second.files().contains(&"new/3000.json".to_owned()), "an older result is still there");
+    texts.push(s3mq(BENCH).arg("--baseline=benchmark-results").in_directory_of(&first).run().failure(2));
+    s3mq(BENCH)
+        .args(["--baseline=benchmark-results", "--output-dir=other", "--message-size=99"])
+        .in_directory_of(&first)
+        .run()
+        .exits(2)
+        .check(!first.files().iter().any(|file| file.starts_with("other/3000")), "it ran all the same");
+    texts.push(
+        s3mq(BENCH)
+            .args(["--baseline=benchmark-results", "--fail-on=p99>10%", "--output-dir=other"])
+            .in_directory_of(&first)
+            .run()
+            .failure(2),
+    );
+    s3mq("report benchmark-results -o page.html").in_directory_of(&first).run().exits(0);
+    texts.push(without_figures(headline(&first.read("page.html"))));
+    s3mq("report benchmark-results new").in_directory_of(&first).run().exits(0);
+    texts.push(without_figures(headline(&first.read("report.html"))));
+    snapshot!(texts);
+}
+
+#[test]
+#[ignore = "needs Python"]
+fn scipy_comes_to_the_same_findings() {
+    let bench = s3mq(BENCH).run();
+    two_sets(bench.exits(0), 1.5);
+    recompute(&bench, "compare before after");
+}

@@ -1,0 +1,34 @@
+//! Benches that build on the results of releases (docs/compatibility.md).
+
+use crate::support::excerpts::lines_with;
+use crate::support::harness::s3mq;
+use crate::support::releases::{RELEASES, with_results};
+
+#[test]
+fn released_results_are_a_baseline() {
+    let bench = with_results("bench --rate 100 --seconds-to-stream 3 --quiet --baseline")
+        .arg(RELEASES.join(","))
+        .run();
+    bench.exits(0);
+    for release in &RELEASES[1..] {
+        let merge = s3mq(&format!("merge {release}/100.hlog benchmark-results/100.hlog"));
+        merge.in_directory_of(&bench).run().exits(0);
+        s3mq(&format!("compare {release} benchmark-results")).in_directory_of(&bench).run().exits(0);
+    }
+}
+
+#[test]
+fn a_released_sweep_is_resumed() {
+    let mut texts = Vec::new();
+    for release in RELEASES {
+        let sweep = "bench --range-start 100 --range-end 200 --range-step 100 --seconds-to-stream 3 --quiet";
+        let resume = || with_results(sweep).args(["--resume", "--output-dir", release]);
+        texts.push(resume().arg("--consumers=2").run().failure(2));
+        let resumed = resume().run();
+        texts.push(lines_with(&resumed.exits(0).stdout, "finished"));
+        let report = s3mq("report --markdown").arg(release).in_directory_of(&resumed).run();
+        texts.push(report.exits(0).errors());
+        report.check(["\n| 100 |", "\n| 200 |"].iter().all(|row| report.stdout.contains(row)), "one sweep");
+    }
+    snapshot!(texts);
+}

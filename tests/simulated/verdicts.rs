@@ -1,0 +1,37 @@
+//! The verdicts that a slow store causes.
+
+use crate::support::benches::{verdict_of, without_figures};
+use crate::support::excerpts::lines_with;
+use crate::support::harness::s3mq;
+
+#[test]
+#[ignore = "slow"]
+fn a_store_that_takes_less_than_is_sent_makes_a_rate_degrade() {
+    // A hundred megabytes a second are due; four files of 8 MiB at a time, two seconds each, are 17.
+    let bench = s3mq(
+        "bench --s3-backend embedded --range-start 100 --range-end 100 --range-step 1 --seconds-to-stream 5 \
+         --autocommit-duration-ms 100 --message-size 1000000 --warmup-seconds 0 --quiet",
+    )
+    .delaying("method = 'PUT'\nkey = '*.parquet'\ndelay_ms = 2_000")
+    .run();
+    bench.exits(0);
+    let verdict = verdict_of(&bench, "100");
+    bench.check(verdict["outcome"] == "degrading", format_args!("{verdict}"));
+    snapshot!([
+        without_figures(verdict["reasons"][0].as_str().unwrap()),
+        lines_with(&bench.said(), "is full")
+    ]);
+}
+
+#[test]
+fn a_consumer_that_does_not_catch_up_makes_a_rate_collapse() {
+    let bench = s3mq(
+        "bench --s3-backend embedded --range-start 100 --range-end 100 --range-step 1 --seconds-to-stream 2 \
+         --autocommit-duration-ms 100 --drain-timeout-seconds 0.2 --warmup-seconds 0 --quiet",
+    )
+    .delaying("method = 'GET'\nkey = '*.parquet'\ndelay_ms = 3_000")
+    .run();
+    bench.exits(0);
+    let verdict = verdict_of(&bench, "100");
+    bench.check(verdict["outcome"] == "collapsed", format_args!("{verdict}"));
+}

@@ -1,0 +1,27 @@
+//! The hosts of a fleet.
+
+use std::time::Duration;
+
+use super::harness::{Finished, S3mq};
+use super::store::Store;
+
+pub(crate) const RUN: &str = "s3://s3mq/runs/a";
+/// Within this time, the loss of a host ends a run.
+pub(crate) const LOSS: Duration = Duration::from_secs(40);
+
+pub(crate) fn worker(store: &Store, name: &str) -> S3mq {
+    store.s3mq(&format!("worker --run {RUN} --name {name}")).env_remove("MINIO_S3_BUCKET").env("TMPDIR", ".")
+}
+
+pub(crate) fn leader(store: &Store, command: &str) -> S3mq {
+    store.s3mq(&format!("{command} --run {RUN} --workers 2")).env_remove("MINIO_S3_BUCKET")
+}
+
+/// Runs the last line of a leader, and returns its arguments.
+#[track_caller]
+pub(crate) fn fetch_report(store: &Store, leader: &Finished) -> String {
+    let last = leader.stdout.lines().last().unwrap_or_default();
+    let arguments = last.trim().strip_prefix("s3mq ").expect(last);
+    store.s3mq(arguments).run().exits(0).read("report.html");
+    arguments.to_owned()
+}

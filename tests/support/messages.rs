@@ -1,0 +1,40 @@
+//! Runs `s3mq send` and `s3mq receive` on the table `t`.
+
+use std::process::Command;
+
+use super::harness::{Finished, S3mq, by};
+use super::store::Store;
+
+/// A lease that a consumer keeps although a busy machine holds it up.
+pub(crate) const LONG_LEASE: &str = "--lease-seconds=45";
+
+/// A script that sends a line and a half. The sender holds the pipe's writing end itself, so its input never ends.
+pub(crate) const ENDLESS_SEND: &str =
+    "mkfifo pipe; exec 0<>pipe; printf 'a\\nhalf' >&0; exec \"$0\" send --lake-path t --commit-interval 10ms";
+
+pub(crate) fn send(store: &Store, options: &str, input: &str) -> Finished {
+    store.s3mq(&format!("send --lake-path t {options}")).stdin_of(input).run()
+}
+
+/// A subscription gets [`LONG_LEASE`], unless the options name a lease.
+pub(crate) fn receive(store: &Store, options: &str) -> S3mq {
+    let needs_lease = options.contains("--subscription") && !options.contains("--lease-seconds");
+    store.s3mq(&format!("receive --lake-path t {options} {}", if needs_lease { LONG_LEASE } else { "" }))
+}
+
+#[track_caller]
+pub(crate) fn received(store: &Store, options: &str) -> String {
+    receive(store, options).run().exits(0).stdout.clone()
+}
+
+/// A shell script in which `$0` is s3mq.
+pub(crate) fn shell(store: &Store, script: &str) -> S3mq {
+    store.reached_by(by(&["/bin/sh", "-c", script, crate::PROGRAM], ""))
+}
+
+/// s3mq, for a test that gives it its standard streams.
+pub(crate) fn with_streams(store: &Store, arguments: &str) -> Command {
+    let mut command = Command::new(crate::PROGRAM);
+    command.args(arguments.split_whitespace()).env_clear().envs(store.variables());
+    command
+}

@@ -1,0 +1,51 @@
+//! The files in `tests/released`, which earlier releases wrote.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
+use super::harness::{S3mq, files_below, s3mq};
+
+pub(crate) const RELEASES: [&str; 6] = ["4b0107a", "47941dd", "1f31d85", "4ea5684", "a9120da", "1fa03e05"];
+
+pub(crate) fn released(release: &str, name: &str) -> PathBuf {
+    Path::new(crate::ROOT).join("tests/released").join(release).join(name)
+}
+
+pub(crate) fn json(file: &Path) -> Value {
+    serde_json::from_slice(&fs::read(file).unwrap()).unwrap()
+}
+
+fn edit(file: &Path, change: impl FnOnce(&mut Value)) {
+    let mut result = json(file);
+    change(&mut result);
+    fs::write(file, result.to_string()).unwrap();
+}
+
+/// The `build_profile` of this build's results, as its version gives it.
+fn build_profile() -> &'static str {
+    match s3mq::cli::VERSION.trim_end_matches(')') {
+        version if version.ends_with("debug build") => "debug",
+        version => version.split_once(", ").map_or("release", |(_, level)| level),
+    }
+}
+
+/// A command that finds the results of each release in a directory of its name, as if made on this machine and profile.
+pub(crate) fn with_results(arguments: &str) -> S3mq {
+    let command = s3mq(arguments);
+    for release in RELEASES {
+        let (from, to) = (released(release, "results"), command.path(release));
+        fs::create_dir(&to).unwrap();
+        for name in files_below(&from) {
+            fs::copy(from.join(&name), to.join(&name)).unwrap();
+        }
+        edit(&to.join("100.json"), |file| {
+            file["run"]["machine"] = serde_json::to_value(s3mq::machine::Machine::this()).unwrap();
+            if let Some(profile) = file["run"].get_mut("build_profile") {
+                *profile = build_profile().into();
+            }
+        });
+    }
+    command
+}
