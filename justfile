@@ -8,10 +8,14 @@ build:
 
 # Run the tests; those that need MinIO, Python or another program show as ignored
 test:
-    cargo test --release
+    cargo test-quick
+
+# Run the tests that need real time, and so an idle machine
+test-system:
+    cargo test-quick --test system
 
 # Run the ignored tests too, with what they need set up
-test-all dir="target/venv": test
+test-all dir="target/venv": test test-system
     scripts/with-minio.sh scripts/test-ignored.sh {{dir}}
 
 # Build the Python package's wheel, with the command and Kafka in it, into target/wheels
@@ -72,7 +76,7 @@ chaos *flags="":
 
 # The queue in one process on a paused clock, with freezes, outages, retention and clean
 simulate seeds="0..10000":
-    S3MQ_SIMULATION_SEEDS={{seeds}} cargo test --release --lib simulation:: -- --nocapture
+    S3MQ_SIMULATION_SEEDS={{seeds}} cargo test-quick --lib seeds_ -- --nocapture
 
 # Kill the processes of examples/timezones and see that each event comes through once; --rounds, --kills, --seed
 timezones-chaos *flags="":
@@ -86,8 +90,7 @@ spark: build
 # The tests of the Kafka transport, on a broker of their own; needs Java 17 and Maven
 test-kafka:
     cargo test-kafka --lib kafka::
-    python=$(scripts/python-env.sh target/venv) && S3MQ_TEST_PYTHON=$python scripts/with-kafka.sh cargo test-kafka --test kafka -- --include-ignored
-    cargo build --release
+    python=$(scripts/python-env.sh target/venv) && S3MQ_TEST_PYTHON=$python scripts/with-kafka.sh cargo test-kafka --test system kafka:: -- --include-ignored --test-threads 1
 
 # Apply deploy/kubernetes to a real API server, and run its Pods as local processes; needs etcd and Kubernetes' servers
 kubernetes: build

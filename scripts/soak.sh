@@ -16,17 +16,30 @@ step() { printf '\n== %s (%s s)\n' "$*" "$SECONDS"; "$@" || failed+=("$*"); }
 
 python=$(scripts/python-env.sh target/venv)
 
-step env PROPTEST_RNG_SEED="$seed" cargo test --release --lib
-step env S3MQ_SIMULATION_SEEDS="$seed..$((seed + 3000))" cargo test --release --lib simulation::
+# In a subshell, since the store's variables replace those of MinIO.
+on_seaweedfs() (
+  work=$(mktemp -d)
+  trap '[ -z "${S3MQ_SEAWEEDFS_PID:-}" ] || kill -9 "$S3MQ_SEAWEEDFS_PID"; rm -rf "$work"' EXIT
+  store=$(scripts/start-seaweedfs.sh "$work" "${S3MQ_SEAWEEDFS_PORT:-8333}") && eval "$store" &&
+    cargo run --release -- bench --s3-backend minio --range-start 1000 --range-end 3000 --range-step 1000 \
+      --seconds-to-stream 5 --quiet --raw-output --output-dir "$work/results" &&
+    "$python" scripts/oracle.py "$work/results"
+)
+
+step env PROPTEST_RNG_SEED="$seed" cargo test-quick --lib
+step env S3MQ_SIMULATION_SEEDS="$seed..$((seed + 3000))" cargo test-quick --lib seeds_
+step cargo test-quick -p s3mq-layers -p timezones -- --include-ignored
 cargo build --release -p s3mq -p timezones
+step on_seaweedfs
 chaos() { step "$python" scripts/chaos.py --seed "$seed" --rounds 20 --store both "$@"; }
 chaos
 chaos --together
 chaos --subscriptions
+step "$python" scripts/timezones_year.py
 step "$python" scripts/timezones_chaos.py --seed "$seed" --rounds 5
 step scripts/with-minio.sh --nodes 4 "$python" scripts/cluster_soak.py
 if [ -z "$older" ]; then
-  step cargo install --locked --git "file://$PWD" --rev a9120da --root target/older s3mq
+  step cargo install --locked --git "file://$PWD" --rev 1fa03e05 --root target/older s3mq
   older=target/older/bin/s3mq
 fi
 step "$python" scripts/upgrade_soak.py --seed "$seed" "$older"
@@ -37,8 +50,8 @@ step scripts/wheel.sh target/wheels
 step env S3MQ_KILLS=50 S3MQ_SEED="$seed" scripts/test-python.sh target/wheels/*.whl -k killed
 step env S3MQ_SHOP_ROUNDS=5 S3MQ_SHOP_STORE=minio S3MQ_SEED="$seed" scripts/test-python.sh target/wheels/*.whl -k shop
 step scripts/semver.sh
-step env RUSTC_WORKSPACE_WRAPPER= cargo test --release -p s3mq --lib five_hundred_workers -- --ignored
-step cargo test --release -p s3mq --lib the_rates_of_error -- --ignored --nocapture
+step cargo test --release -p s3mq --lib five_hundred_workers -- --ignored
+step cargo test-quick -p s3mq --lib the_rates_of_error -- --ignored --nocapture
 step scripts/static.sh
 step scripts/with-kafka.sh scripts/try-image.sh target/static/s3mq
 step cargo build --release --features kafka

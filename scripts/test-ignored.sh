@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the tests that `cargo test` ignores, with Python and the other programs that they need.
+# Runs the tests that `cargo test-quick` ignores, with Python and the other programs that they need.
 #
 # usage: scripts/with-minio.sh scripts/test-ignored.sh VIRTUAL_ENVIRONMENT [FILTER...]
 set -euo pipefail
@@ -10,7 +10,7 @@ for name in mc promtool; do
   PATH=$(dirname "$program"):$PATH
 done
 
-# These are slow, and left to soak.sh.
+# These take minutes, and are left to soak.sh.
 arguments=(--ignored --skip five_hundred_workers --skip the_rates_of_error "${@:2}")
 # Privileges can't be installed.
 skip() { echo "NOT RUN: the tests named *$1*, which need ${2:-root}" >&2; arguments+=(--skip "$1"); }
@@ -20,4 +20,4 @@ unshare --fork --pid --mount-proc true 2> /dev/null || skip in_a_namespace
   skip in_a_control_group
 
 # Fewer at once than of the other tests: MinIO and Python keep the processors busy.
-RUST_TEST_THREADS=${RUST_TEST_THREADS:-4} cargo test --release --no-fail-fast --tests -- "${arguments[@]}"
+RUST_TEST_THREADS=${RUST_TEST_THREADS:-4} cargo test-quick --no-fail-fast --tests --test system -- "${arguments[@]}"

@@ -30,7 +30,7 @@ jobs:
           MINIO_S3_SECRET_ACCESS_KEY: s3mqminiosecret
         run: |
           docker compose -f docker-compose.minio.yml up --detach --wait
-          target/release/s3mq bench --s3-backend minio --range-start 1000 --range-end 3000 --range-step 1000 --seconds-to-stream 10
+          cargo run --release -- bench --s3-backend minio --range-start 1000 --range-end 3000 --range-step 1000 --seconds-to-stream 10
       - uses: actions/upload-artifact@v4
         with:
           name: benchmark-results
@@ -54,5 +54,5 @@ jobs:
       - uses: actions/checkout@v4
       - uses: dtolnay/rust-toolchain@1.95
       - uses: Swatinem/rust-cache@v2
-      - run: cargo test --release --locked --lib
+      - run: cargo test-quick --locked --lib
       - run: cargo run --release -- bench --rate 1000 --seconds-to-stream 10 --assert sustained --assert lost=0
