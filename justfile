@@ -76,7 +76,7 @@ chaos *flags="":
 
 # The queue in one process on a paused clock, with freezes, outages, retention and clean
 simulate seeds="0..10000":
-    S3MQ_SIMULATION_SEEDS={{seeds}} cargo test-quick --lib seeds_ -- --nocapture
+    S3MQ_SIMULATION_SEEDS={{seeds}} cargo test-quick --tests seeds_ -- --nocapture
 
 # Kill the processes of examples/timezones and see that each event comes through once; --rounds, --kills, --seed
 timezones-chaos *flags="":

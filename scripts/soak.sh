@@ -27,7 +27,7 @@ on_seaweedfs() (
 )
 
 step env PROPTEST_RNG_SEED="$seed" cargo test-quick --lib
-step env S3MQ_SIMULATION_SEEDS="$seed..$((seed + 3000))" cargo test-quick --lib seeds_
+step env S3MQ_SIMULATION_SEEDS="$seed..$((seed + 3000))" cargo test-quick --tests seeds_
 step cargo test-quick -p s3mq-layers -p timezones -- --include-ignored
 cargo build --release -p s3mq -p timezones
 step on_seaweedfs
