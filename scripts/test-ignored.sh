@@ -20,4 +20,6 @@ unshare --fork --pid --mount-proc true 2> /dev/null || skip in_a_namespace
   skip in_a_control_group
 
 # Fewer at once than of the other tests: MinIO and Python keep the processors busy.
-RUST_TEST_THREADS=${RUST_TEST_THREADS:-4} cargo test-quick --no-fail-fast --tests --test system -- "${arguments[@]}"
+export RUST_TEST_THREADS=${RUST_TEST_THREADS:-4}
+cargo test-quick --no-fail-fast --tests -- "${arguments[@]}"
+cargo test-quick --test system -- "${arguments[@]}"

@@ -77,7 +77,7 @@ async fn notifications_take_the_place_of_polls() {
     is_notified(store(minio(), None).await).await;
 }
 
-#[s3mq_testkit::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs MinIO"]
 async fn notifications_of_minio_take_the_place_of_polls() {
     is_notified(TestStore::of_minio().await).await;
