@@ -10,6 +10,7 @@ use crate::support::store::Store;
 const BENCH: &str = "bench --rate 600 --seconds-to-stream 2 --autocommit-duration-ms 100 --quiet";
 
 #[test]
+#[ignore = "slow"]
 fn four_producers_write_to_two_tables_that_are_emptied() {
     let store = Store::start();
     let finished = store

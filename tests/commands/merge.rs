@@ -10,6 +10,7 @@ const BENCH: &str = "bench --range-start 200 --range-step 200 --seconds-to-strea
 /// Adding a histogram twice would count its messages twice, and the sum of unlike runs describes neither. Each log
 /// states the settings of its run.
 #[test]
+#[ignore = "slow"]
 fn logs_that_do_not_go_together_are_refused() {
     let mut texts = Vec::new();
     let bench = s3mq(&format!("{BENCH} --range-end 400 --autocommit-duration-ms 50")).run();

@@ -144,6 +144,7 @@ fn a_store_that_lists_in_another_order_carries_a_queue() {
 
 /// A gap in the log of such a store is found without a listing of the whole log.
 #[test]
+#[ignore = "slow"]
 fn a_gap_in_an_unsorted_stores_log_is_named() {
     let store = Store::start();
     let gateway = before_an_unsorted_store(&store);

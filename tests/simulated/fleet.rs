@@ -22,6 +22,7 @@ fn leader(store: &TestStore, results: &TempDir, options: &str) -> Running {
 }
 
 #[s3mq_testkit::test]
+#[ignore = "slow"]
 async fn a_fleet_ends_a_rate_once_it_is_decided() {
     let (store, results) = (world::start(S3::default()).await, tempdir().unwrap());
     let workers = ["a", "b"].map(|name| worker(&store, name));

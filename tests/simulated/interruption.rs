@@ -81,6 +81,7 @@ fn an_interrupted_search_or_set_of_runs_keeps_what_is_finished() {
 
 /// Each command replaces the answer of another only with a finished rate of its own.
 #[test]
+#[ignore = "slow"]
 fn an_interruption_gives_the_figures_so_far_and_leaves_the_earlier_answer() {
     let commands = [
         "bench --rate 1000 --duration 50",

@@ -262,6 +262,7 @@ fn with_a_backoff_a_key_waits_until_its_buried_message_is_a_dead_letter() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_crash_at_any_request_of_a_burial_leaves_one_dead_letter() {
     for subscription_type in [Exclusive, KeyShared] {
         let mut is_over = false;

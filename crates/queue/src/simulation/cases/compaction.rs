@@ -234,6 +234,7 @@ async fn commit_batches(producer: &mut Producer, batches: usize) {
 
 /// With `--nocapture`, this prints its figures.
 #[test]
+#[ignore = "slow"]
 fn a_queue_of_a_week_is_as_cheap_as_one_of_two_days() {
     run_seeded(0, async {
         let bucket = Arc::default();

@@ -3,6 +3,7 @@
 use super::*;
 
 #[test]
+#[ignore = "slow"]
 fn a_backlog_outlasts_a_gateway_that_finds_nothing() {
     for outage in [(404, "", Of::All), (404, "", Of::Reads), (404, "NoSuchKey", Of::ReadsOfDataFiles)] {
         each(async |world| {

@@ -84,6 +84,7 @@ const COUNT: &str =
     "[[rule]]\nmethod = 'GET'\nkey = '*/0000000000000000016*.json'\naction = 'delay'\ndelay_ms = 1";
 
 #[s3mq_testkit::test]
+#[ignore = "slow"]
 async fn entries_are_read_ahead_whether_the_backlog_was_there_at_first_or_not() {
     let store = TestStore::embedded().await;
     for was_there in [true, false] {

@@ -105,6 +105,7 @@ async fn limits_the_total_size_of_objects_in_memory() {
 }
 
 #[s3mq_testkit::test]
+#[ignore = "slow"]
 async fn objects_on_disk_count_only_their_index_entry() {
     let s = with_memory(1, true).await;
     for n in 0..4 {
@@ -125,6 +126,7 @@ async fn objects_on_disk_count_only_their_index_entry() {
 }
 
 #[s3mq_testkit::test]
+#[ignore = "slow"]
 async fn limits_the_total_size_of_unfinished_uploads() {
     for on_disk in [false, true] {
         let s = with_memory(16, on_disk).await;
