@@ -28,6 +28,7 @@ on_seaweedfs() (
 
 step env PROPTEST_RNG_SEED="$seed" cargo test-quick --lib
 step env S3MQ_SIMULATION_SEEDS="$seed..$((seed + 3000))" cargo test-quick --tests seeds_
+step env S3MQ_TEST_PYTHON="$python" cargo test-quick --test system a_round_that_is_cut_off_after_any_request -- --ignored
 step cargo test-quick -p s3mq-layers -p timezones -- --include-ignored
 cargo build --release -p s3mq -p timezones
 step on_seaweedfs

@@ -11,7 +11,8 @@ for name in mc promtool; do
 done
 
 # These take minutes, and are left to soak.sh.
-arguments=(--ignored --skip five_hundred_workers --skip the_rates_of_error "${@:2}")
+arguments=(--ignored --skip five_hundred_workers --skip the_rates_of_error --skip a_round_that_is_cut_off_after_any_request
+  "${@:2}")
 # Privileges can't be installed.
 skip() { echo "NOT RUN: the tests named *$1*, which need ${2:-root}" >&2; arguments+=(--skip "$1"); }
 grep -qs '^0\{31\}1 ' /proc/net/if_inet6 || skip an_ipv6_address IPv6
