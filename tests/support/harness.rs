@@ -19,8 +19,8 @@ use serde_json::Value;
 use tempfile::TempDir;
 use tokio::time::Instant;
 
-/// A command that takes longer hangs: it is killed, and its test fails. On a busy machine, a checkpoint's low priority may
-/// leave it a hundredth of a processor.
+/// After this time, a command counts as hung: it is killed, and its test fails. A busy machine needs a long limit, since
+/// checkpoints run at a low priority.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(if crate::MAY_BE_STARVED { 600 } else { 60 });
 
 /// For a short bench that has to be `sustained`. The achieved rate goes by the last message, which is then due a second before

@@ -1,4 +1,6 @@
-//! Samples for tests, which only this crate can make. Behind a feature, they would make tests compile the crate again.
+//! Samples for tests, which only this crate can make.
+//!
+//! This module has no feature of its own, since Cargo would then compile the crate a second time for the tests.
 
 use object_store::path::Path;
 

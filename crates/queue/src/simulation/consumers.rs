@@ -7,7 +7,8 @@ use super::*;
 const PATIENCE: Duration = Duration::from_millis(500);
 /// How long a worker waits to open the subscription, as a standby does.
 const OPENING_PATIENCE: Duration = Duration::from_secs(20);
-/// The most requests of a worker that finds nothing to do, whatever has happened before, besides [`files_to_open`].
+/// The most requests of a worker that finds nothing to do, whatever has happened before. The GETs of
+/// [`files_to_open`] are allowed in addition.
 const IDLE_WORKER: Counts = Counts { puts: 15, gets: 50, lists: 10 };
 
 /// The number of log entries after the newest checkpoint, which delta-rs's kernel reads to open the table.
