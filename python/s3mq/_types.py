@@ -27,7 +27,7 @@ class ArrowStream(Protocol):
 class QueueOptions(TypedDict, total=False):
     """The keyword arguments of `Queue`. Times are seconds, timedeltas or text like "500ms".
 
-    request_timeout: the limit of one attempt of a request (default: 30 s).
+    request_timeout: the limit of an attempt that makes no progress (default: 30 s).
     retry_timeout: how long a request is retried while the store answers others (default: 60 s).
     stall_timeout: how long a store that answers nothing is waited for (default: 120 s).
     hedging: whether an unusually slow GET or data PUT is sent a second time (default: True).

@@ -22,10 +22,10 @@ async fn assert_is_empty(store: &TestStore) {
     assert_eq!(left, []);
 }
 
-/// A download that is slow and steady reaches the deadline for all attempts.
+/// A download that only trickles reaches the deadline for all attempts.
 #[s3mq_testkit::test]
 async fn a_download_that_is_too_slow_names_both_deadlines() {
-    let slow = "method = 'GET'\nkey = '*.parquet'\naction = 'slow-body'\nbytes_per_second = 20000";
+    let slow = "method = 'GET'\nkey = '*.parquet'\naction = 'slow-body'\nbytes_per_second = 1000";
     let store = world::start(S3::default().rule(slow)).await;
     store.run("producer --lake-path queue --rate max --messages 2000 --message-size 1000").await.exits(0);
     let consumer = "consumer --lake-path queue --request-timeout-seconds 1 --retry-timeout-seconds 3";

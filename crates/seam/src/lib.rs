@@ -44,22 +44,14 @@ pub trait World: Sync {
     fn listen(&self) -> (SocketAddr, mpsc::UnboundedReceiver<DuplexStream>);
 
     /// Returns an `HttpClient` of `object_store`, which is too large a dependency for the other users of this crate.
-    fn http_client(&self, timeout: Timeout) -> Box<dyn Any>;
+    /// The timeout limits the wait for each piece of an answer.
+    fn http_client(&self, timeout: Duration) -> Box<dyn Any>;
 
     /// Starts this program as a simulated process, with further environment variables.
     fn start(&self, arguments: &[String], environment: &[(String, String)]) -> Started;
 
     /// The simulated process that is running.
     fn process(&self) -> Option<Arc<dyn Process>>;
-}
-
-/// What the timeout of an HTTP client limits.
-#[derive(Clone, Copy, Debug)]
-pub enum Timeout {
-    /// The time from the start of a request to the end of its answer.
-    Total(Duration),
-    /// The wait for each piece of an answer.
-    Read(Duration),
 }
 
 /// A child process with its standard streams. A stream that isn't a pipe is `None`.

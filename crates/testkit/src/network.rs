@@ -14,12 +14,13 @@ use http_body_util::{BodyExt, StreamBody};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use object_store::client::{
-    HttpClient, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpResponseBody, HttpService,
+    HttpClient, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse, HttpResponseBody,
+    HttpService,
 };
-use s3mq_seam::Timeout;
+
 use tokio::io::{DuplexStream, duplex};
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{sleep, timeout};
 
 use crate::world::state;
 
@@ -73,26 +74,22 @@ pub fn connect(address: SocketAddr) -> Option<DuplexStream> {
     state().network.listeners.borrow().get(&address)?.send(theirs).ok().map(|()| ours)
 }
 
-/// An HTTP client of this network.
-pub fn client(timeout: Timeout) -> HttpClient {
+/// An HTTP client of this network. The timeout limits the wait for each piece of an answer.
+pub fn client(timeout: Duration) -> HttpClient {
     HttpClient::new(Client(timeout))
 }
 
 #[derive(Debug)]
-struct Client(Timeout);
+struct Client(Duration);
 
 #[async_trait]
 impl HttpService for Client {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let (timeout, start) = (self.0, Instant::now());
-        let deadline = move || match timeout {
-            Timeout::Total(time) => start + time,
-            Timeout::Read(time) => Instant::now() + time,
-        };
+        let limit = self.0;
         let timed_out = |_| HttpError::new(HttpErrorKind::Timeout, io::Error::from(ErrorKind::TimedOut));
-        let (head, body) = timeout_at(deadline(), send(request)).await.map_err(timed_out)??.into_parts();
+        let (head, body) = timeout(limit, send(request)).await.map_err(timed_out)??.into_parts();
         let frames = stream::try_unfold(body, move |mut body| async move {
-            let frame = timeout_at(deadline(), body.frame()).await.map_err(timed_out)?.transpose()?;
+            let frame = timeout(limit, body.frame()).await.map_err(timed_out)?.transpose()?;
             Ok(frame.map(|frame| (frame, body)))
         });
         Ok(HttpResponse::from_parts(head, HttpResponseBody::new(StreamBody::new(frames))))
@@ -111,6 +108,9 @@ fn refused() -> HttpError {
     HttpError::new(HttpErrorKind::Connect, io::Error::from(ErrorKind::ConnectionRefused))
 }
 
+/// The extension by which the queue watches the body of a request.
+type WatchBody = Arc<dyn Fn(HttpRequestBody) -> HttpResponseBody + Send + Sync>;
+
 /// Opens a connection to a server for each request.
 #[derive(Debug)]
 struct Listener;
@@ -125,6 +125,9 @@ impl HttpService for Listener {
         tokio::spawn(connection);
         request.headers_mut().insert(HOST, uri.authority().unwrap().as_str().parse().unwrap());
         *request.uri_mut() = uri.path_and_query().unwrap().clone().into();
+        let watch =
+            request.extensions_mut().remove::<WatchBody>().unwrap_or_else(|| Arc::new(HttpResponseBody::new));
+        let request = request.map(&*watch);
         let answer = sender.send_request(request).await.map_err(broken)?;
         Ok(answer.map(|body| HttpResponseBody::new(body.map_err(broken))))
     }

@@ -8,7 +8,7 @@ use object_store::aws::{AmazonS3, AmazonS3Builder};
 use object_store::client::{HttpClient, HttpConnector};
 use object_store::{ClientOptions, ObjectStoreExt, RetryConfig};
 use parking_lot::Mutex;
-use s3mq_seam::{Timeout, block_on, random, spawn_blocking};
+use s3mq_seam::{block_on, random, spawn_blocking};
 use s3mq_server::Server;
 use tokio::time::sleep;
 
@@ -16,7 +16,7 @@ use crate::bucket::{Bucket, Connection};
 use crate::{ACCESS_KEY, BUCKET, S3, SECRET_KEY, elapsed, network, run, run_seeded};
 
 const SECOND: Duration = Duration::from_secs(1);
-const TIMEOUT: Timeout = Timeout::Total(Duration::from_secs(30));
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
 struct Connector;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
-use s3mq_seam::{BoxFuture, Process, Started, Timeout, World};
+use s3mq_seam::{BoxFuture, Process, Started, World};
 use tokio::io::DuplexStream;
 use tokio::runtime::Builder;
 use tokio::sync::mpsc;
@@ -113,7 +113,7 @@ impl World for Simulated {
         network::listen()
     }
 
-    fn http_client(&self, timeout: Timeout) -> Box<dyn Any> {
+    fn http_client(&self, timeout: Duration) -> Box<dyn Any> {
         Box::new(network::client(timeout))
     }
 

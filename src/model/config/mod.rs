@@ -316,7 +316,7 @@ pub struct OutputArgs {
 /// How long a store is waited for.
 #[derive(Clone, Copy, Debug, Args, Serialize, Deserialize, JsonSchema)]
 pub struct DeadlineArgs {
-    /// Timeout of one attempt of a request; at most 8 s while the store is checked at startup
+    /// Timeout of an attempt that makes no progress; at most 8 s while the store is checked at startup
     #[arg(long, value_name = "SECONDS", default_value = "30")]
     pub request_timeout_seconds: Seconds,
 

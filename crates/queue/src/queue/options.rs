@@ -92,7 +92,7 @@ impl QueueBuilder {
         options.into_iter().fold(self, |builder, (name, value)| builder.option(name, value))
     }
 
-    /// The time limit for one attempt of a request; 30 s by default.
+    /// The time limit for an attempt of a request that makes no progress; 30 s by default.
     pub fn request_timeout(mut self, timeout: Duration) -> Self {
         self.overrides.request_timeout = Some(timeout);
         self

@@ -1,8 +1,8 @@
 //! The outages of the store.
 //!
 //! The store has an outage while a request waits ([`Availability::begin_request`]) and no answer comes, or only temporary errors (5xx
-//! other than 501 and 505, 429, 408 or a code that says so). A single long transfer counts as an outage too, if no other
-//! request is answered meanwhile. Code that waits for something that *others* do, such as a consumer waiting for messages,
+//! other than 501 and 505, 429, 408 or a code that says so). A large body that is moving counts as an answer.
+//! Code that waits for something that *others* do, such as a consumer waiting for messages,
 //! must not count that time ([`AvailableTime`]). The time in which this process was frozen is no part of an outage.
 
 use std::time::Duration;
@@ -18,7 +18,7 @@ const MIN_OUTAGE_NS: u64 = 1_000_000_000;
 /// An outage of this length is logged while it lasts, and counts as a stall with any commit interval.
 pub(super) const WARN_AFTER: Duration = Duration::from_secs(5);
 /// The shortest sleep between two readings of an [`AvailableTime`], which stands still during an outage.
-const MIN_PAUSE: Duration = Duration::from_millis(20);
+pub(super) const MIN_PAUSE: Duration = Duration::from_millis(20);
 
 /// The outages of one [`super::Store`].
 #[derive(Debug, Default)]
@@ -36,6 +36,8 @@ struct State {
     failure: Option<Failure>,
     kept: Vec<Outage>,
     kept_ns: u64,
+    /// The start and the grace of each large upload that is under way.
+    uploads: Vec<(u64, Duration)>,
     /// The freezes of this process that happened while a request waited.
     freezes: Freezes,
 }
@@ -86,6 +88,18 @@ impl StoreStalls {
 #[derive(Debug)]
 pub(super) struct PendingRequest<'a>(&'a Availability);
 
+/// Marks a large upload, until this is dropped.
+pub(super) struct Excused<'a>(&'a Availability, (u64, Duration));
+
+impl Drop for Excused<'_> {
+    fn drop(&mut self) {
+        let uploads = &mut self.0.state.lock().uploads;
+        if let Some(index) = uploads.iter().position(|upload| *upload == self.1) {
+            uploads.swap_remove(index);
+        }
+    }
+}
+
 impl Availability {
     /// Calls `use_it` with the state and the current time, after taking any freeze out of the current outage.
     fn with_state<T>(&self, use_it: impl FnOnce(&mut State, u64) -> T) -> T {
@@ -102,6 +116,18 @@ impl Availability {
     pub(super) fn begin_request(&self) -> PendingRequest<'_> {
         self.with_state(State::begin_request);
         PendingRequest(self)
+    }
+
+    /// Leaves up to `grace` of an upload's silence out of the current outage. If the upload fails, that time counts after all.
+    pub(super) fn excuse(&self, grace: Duration) -> Excused<'_> {
+        let upload = (monotonic_ns(), grace);
+        self.state.lock().uploads.push(upload);
+        Excused(self, upload)
+    }
+
+    /// How many requests wait for an answer.
+    pub(super) fn waiting(&self) -> u32 {
+        self.state.lock().asking
     }
 
     /// Sleeps, and shows meanwhile that this process runs.
@@ -205,9 +231,18 @@ impl State {
         was_warned_of.then_some(outage)
     }
 
+    /// The time since the last answer, without what an upload excuses.
+    fn silence_ns(&self, now_ns: u64) -> u64 {
+        let excused = self
+            .uploads
+            .iter()
+            .map(|(began_ns, grace)| now_ns.saturating_sub(*began_ns).min(grace.as_nanos() as u64));
+        now_ns.saturating_sub(self.unanswered_since_ns).saturating_sub(excused.max().unwrap_or(0))
+    }
+
     fn keep(&mut self, now_ns: u64) -> Outage {
-        let outage = Outage { from_ns: self.unanswered_since_ns, until_ns: now_ns };
-        let length_ns = now_ns.saturating_sub(outage.from_ns);
+        let length_ns = self.silence_ns(now_ns);
+        let outage = Outage { from_ns: now_ns - length_ns, until_ns: now_ns };
         if length_ns > MIN_OUTAGE_NS {
             self.kept.push(outage);
             self.kept_ns += length_ns;
@@ -217,7 +252,7 @@ impl State {
 
     fn outage(&self, now_ns: u64) -> Duration {
         let is_asked = self.asking > 0;
-        Duration::from_nanos(if is_asked { now_ns.saturating_sub(self.unanswered_since_ns) } else { 0 })
+        Duration::from_nanos(if is_asked { self.silence_ns(now_ns) } else { 0 })
     }
 
     fn unanswered(&self, now_ns: u64) -> Duration {

@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 
 use super::availability::{Availability, Failure};
 use super::hedge::Hedging;
+use super::line::Line;
 use super::outcome::{NO_SUCH_KEY, Outcome, is_transient};
 use super::purpose::{Purpose, Target};
 use super::requests::{RequestBreakdown, RequestRow};
@@ -40,6 +41,7 @@ pub(super) struct ConnectionState {
     pub(super) full: tokio::sync::watch::Sender<()>,
     pub(super) hedging: Hedging,
     pub(super) window: Window,
+    pub(super) line: Line,
     /// Why the store refused to send notifications.
     pub(super) notifications_refused: OnceLock<Refusal>,
     /// Whether the store was asked for notifications.

@@ -4,21 +4,24 @@
 //! counted by their declared length: a transfer that breaks off halfway counts as whole. Headers and TLS are not counted.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use aws_sdk_s3::config::interceptors::FinalizerInterceptorContextRef;
 use aws_sdk_s3::config::{ConfigBag, Intercept, RuntimeComponents};
 use aws_sdk_s3::error::BoxError;
 use http::header::CONTENT_LENGTH;
-use object_store::client::{HttpClient, HttpError, HttpRequest, HttpResponse, HttpService};
+use object_store::client::{HttpClient, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService};
 
 use super::availability::Failure;
 use super::connection::{ConnectionState, text};
 use super::error_text::is_out_of_files;
+use super::line::is_large;
 use super::mismatch::Mismatch;
 use super::outcome::{Outcome, note, one_line};
 use super::purpose::{Purpose, Target};
 use super::remedy::Wording;
+use super::transfer::Sender;
 
 /// Makes `object_store`'s HTTP client count its requests.
 #[derive(Debug)]
@@ -26,6 +29,7 @@ pub(super) struct CountingService {
     pub(super) inner: HttpClient,
     pub(super) state: Arc<ConnectionState>,
     pub(super) wording: Wording,
+    pub(super) stall_timeout: Duration,
 }
 
 /// Counts an attempt that is cancelled before its answer: the store bills it all the same.
@@ -44,9 +48,20 @@ impl Drop for Cancelled<'_> {
 
 #[async_trait]
 impl HttpService for CountingService {
-    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+    async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let (method, uri) = (request.method().clone(), request.uri().clone());
         let sent = request.body().content_length() as u64;
+        // The other half of the stall timeout is left for a retry.
+        let upload = if is_large(sent) {
+            Some(self.state.line.upload(sent, self.stall_timeout / 2).await)
+        } else {
+            None
+        };
+        let grace = upload.as_ref().map(|upload| upload.grace);
+        let _excused = grace.map(|grace| self.state.availability.excuse(grace));
+        request
+            .extensions_mut()
+            .insert(Sender { state: Some(self.state.clone()), grace: grace.unwrap_or_default() });
         let asked_us = s3mq_clock::wall_us();
         // A cancelled GET of an entry counts as a miss.
         let purpose = Purpose::of(method.as_str(), uri.path(), uri.query(), Some(404));
@@ -54,6 +69,11 @@ impl HttpService for CountingService {
         let cancelled = Cancelled { state: &self.state, purpose, target, sent };
         let response = self.inner.execute(request).await;
         std::mem::forget(cancelled);
+        match (upload, &response) {
+            (Some(upload), Ok(answer)) if answer.status().is_success() => upload.succeeded(),
+            (Some(upload), Err(error)) if error.kind() == HttpErrorKind::Timeout => upload.timed_out(),
+            _ => {}
+        }
         if let Err(error) = &response
             && is_out_of_files(error)
         {

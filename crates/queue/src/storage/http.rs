@@ -21,21 +21,22 @@ use aws_smithy_runtime_api::client::runtime_components::RuntimeComponents;
 use aws_smithy_runtime_api::shared::IntoShared;
 use bytes::Bytes;
 use object_store::client::{HttpClient, HttpErrorKind};
-use s3mq_seam::Timeout;
 
 use super::config::{Config, Settings, Trust};
 use super::error::StoreError;
 use super::http_settings::build;
 use super::pool::Pool;
+use super::transfer::timed;
 
 /// The client of the simulated world; `None` in the real one.
-fn simulated(timeout: Timeout) -> Option<HttpClient> {
-    Some(*s3mq_seam::world()?.http_client(timeout).downcast().ok()?)
+fn simulated(read_timeout: Duration) -> Option<HttpClient> {
+    Some(*s3mq_seam::world()?.http_client(read_timeout).downcast().ok()?)
 }
 
 /// The HTTP clients for the queue's requests and for the SDK's.
 pub(super) fn clients(config: &Config) -> Result<(HttpClient, SharedHttpClient), StoreError> {
-    if let Some(simulated) = simulated(Timeout::Total(config.request_timeout)) {
+    if let Some(simulated) = simulated(Duration::MAX) {
+        let simulated = timed(simulated, config.request_timeout);
         return Ok((simulated.clone(), SdkAdapter(simulated).into_shared()));
     }
     let pool = Pool::shared(config)?;
@@ -51,7 +52,7 @@ pub(super) async fn stream_client(
     config: Arc<Settings>,
     read_timeout: Duration,
 ) -> Result<HttpClient, StoreError> {
-    if let Some(simulated) = simulated(Timeout::Read(read_timeout)) {
+    if let Some(simulated) = simulated(read_timeout) {
         return Ok(simulated);
     }
     let builder = reqwest::Client::builder().read_timeout(read_timeout);

@@ -2,12 +2,16 @@
 
 use std::sync::Arc;
 
-use object_store::client::HttpClient;
+use http_body_util::BodyExt;
+use object_store::client::{
+    HttpClient, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpResponseBody, HttpService,
+};
 use rand::seq::SliceRandom;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 
 use super::config::{Config, Trust};
 use super::error::StoreError;
+use super::transfer::WatchBody;
 
 pub(super) fn build(config: &Config, builder: reqwest::ClientBuilder) -> Result<HttpClient, StoreError> {
     let builder = builder
@@ -30,7 +34,27 @@ pub(super) fn build(config: &Config, builder: reqwest::ClientBuilder) -> Result<
     let authorities = config.trust.authorities().unwrap_or_default();
     let builder = authorities.into_iter().fold(builder, reqwest::ClientBuilder::add_root_certificate);
     let client = builder.build().map_err(|error| StoreError::other(super::one_line(&error)))?;
-    Ok(HttpClient::new(client))
+    Ok(HttpClient::new(Client(client)))
+}
+
+/// Sends as `object_store` does, but heeds [`WatchBody`].
+#[derive(Debug)]
+struct Client(reqwest::Client);
+
+#[async_trait::async_trait]
+impl HttpService for Client {
+    async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let Some(watch) = request.extensions_mut().remove::<WatchBody>() else {
+            return self.0.call(request).await;
+        };
+        let failed = |error: reqwest::Error| {
+            let kind = if error.is_timeout() { HttpErrorKind::Timeout } else { HttpErrorKind::Request };
+            HttpError::new(kind, error.without_url())
+        };
+        let request = request.map(|body| reqwest::Body::wrap(watch(body))).try_into().map_err(failed)?;
+        let answer = http::Response::from(self.0.execute(request).await.map_err(failed)?);
+        Ok(answer.map(|body| HttpResponseBody::new(body.map_err(failed))))
+    }
 }
 
 struct ShuffledAddresses;

@@ -17,6 +17,7 @@ mod hedge;
 mod http;
 mod http_settings;
 mod lake_path;
+mod line;
 mod mismatch;
 mod notifications;
 mod observed_reads;
@@ -29,6 +30,7 @@ mod requests;
 mod retry;
 mod round_trips;
 mod store_clock;
+mod transfer;
 mod uploads;
 mod variables;
 mod window;
@@ -125,8 +127,12 @@ impl Store {
         let state = Arc::new(ConnectionState::default());
         let keys = credentials::Keys::find(&config, variables.clone()).await?;
         let (inner, of_sdk) = http::clients(&config)?;
-        let mut client =
-            HttpClient::new(CountingService { inner, state: state.clone(), wording: config.wording });
+        let mut client = HttpClient::new(CountingService {
+            inner,
+            state: state.clone(),
+            wording: config.wording,
+            stall_timeout: config.stall_timeout,
+        });
         if config.is_directory_bucket() {
             client = express::SessionSigner::around(client, config.config.clone(), Arc::new(keys.clone()));
             state.note_no_start_after();
@@ -378,6 +384,12 @@ impl Store {
     /// What has been sent so far by both clients, each attempt counted.
     pub fn requests(&self) -> Requests {
         self.state.requests.lock().all.clone()
+    }
+
+    /// The bytes of large uploads and the time in which any was under way, and the same for downloads.
+    #[doc(hidden)]
+    pub fn transfers(&self) -> [(u64, Duration); 2] {
+        self.state.line.totals()
     }
 
     /// The attempts so far, by the kind of object that they concern.

@@ -20,7 +20,7 @@ use object_store::client::{
     HttpClient, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpResponseBody, HttpService,
 };
 use parking_lot::Mutex;
-use rustix::process::{Resource, getrlimit};
+
 use tokio::runtime::{self, Handle};
 use tokio::sync::Semaphore;
 use tokio::task::{JoinSet, spawn_blocking};
@@ -29,6 +29,8 @@ use super::config::{Config, Trust};
 use super::error::StoreError;
 use super::http_settings::build;
 use super::purpose::Target;
+use super::transfer::timed;
+use super::window::share_of_open_files;
 
 /// How long a connection of a burst is kept without a request.
 const BURST_IDLE: Duration = Duration::from_secs(2);
@@ -45,11 +47,6 @@ static POOLS: Mutex<Vec<(Key, Weak<Pool>)>> = Mutex::new(Vec::new());
 /// Keeps the connections of the latest burst through its gaps. The connections of any other burst are closed with its last
 /// request.
 static LATEST_BURST: Mutex<Option<Arc<HttpClient>>> = Mutex::new(None);
-
-/// This process's limit of open files, divided by `parts`.
-pub(super) fn share_of_open_files(parts: u64) -> usize {
-    usize::try_from(getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) / parts).unwrap_or(usize::MAX)
-}
 
 fn burst_places() -> usize {
     share_of_open_files(4).clamp(2, 1024)
@@ -117,10 +114,13 @@ impl Pool {
     }
 
     fn new(config: &Config, steady_places: usize, places: Arc<Semaphore>) -> Result<Self, StoreError> {
-        let steady = reqwest::Client::builder().timeout(config.request_timeout);
+        let steady = reqwest::Client::builder();
         Ok(Self {
             config: config.clone(),
-            steady: build(config, steady.pool_max_idle_per_host(steady_places))?,
+            steady: timed(
+                build(config, steady.pool_max_idle_per_host(steady_places))?,
+                config.request_timeout,
+            ),
             steady_places: Arc::new(Semaphore::new(steady_places)),
             burst: Default::default(),
             places,
@@ -153,12 +153,12 @@ impl Pool {
             Some(client) => client,
             None => {
                 let config = self.config.clone();
-                let builder = reqwest::Client::builder().timeout(config.request_timeout);
+                let builder = reqwest::Client::builder();
                 // A request that gets a free connection while it connects leaves a spare one.
                 let builder = builder.pool_idle_timeout(BURST_IDLE).pool_max_idle_per_host(burst_places());
                 // Reading the system's certificates takes many milliseconds.
                 let built = spawn_blocking(move || build(&config, builder)).await;
-                Arc::new(built.map_err(unsent)?.map_err(unsent)?)
+                Arc::new(timed(built.map_err(unsent)?.map_err(unsent)?, self.config.request_timeout))
             }
         };
         *known = Arc::downgrade(&client);

@@ -30,7 +30,7 @@ use s3mq_seam::random;
 
 pub(crate) use self::absence::poll_options;
 use self::listing::listing;
-use super::availability::{Availability, AvailableTime, WARN_AFTER};
+use super::availability::{Availability, AvailableTime, MIN_PAUSE, WARN_AFTER};
 use super::config::Settings;
 use super::connection::ConnectionState;
 use super::mismatch::Mismatch;
@@ -159,11 +159,13 @@ impl RetryingStore {
             RequestFailed { text, attempts, outcome, outage, is_retryable, is_timed_out: false }
         };
         let (mut attempts, mut last) = (0, Outcome::default());
+        let mut retry_timeout = self.config.retry_timeout;
         loop {
             attempts += 1;
             let _ = ATTEMPTS.try_with(|counted| counted.set(counted.get() + 1));
             let attempt_and_pause = async {
                 let sent = tokio::time::Instant::now();
+                let tried_before = if attempts == 1 { Duration::ZERO } else { tried.elapsed() };
                 let (result, outcome) = with_outcome(attempt()).await;
                 // Behind a proxy, a 503 may have no code.
                 if method == "GET" && (outcome.is_throttled() || outcome.status == Some(503)) {
@@ -178,7 +180,11 @@ impl RetryingStore {
                     || (is_doubtful_404
                         && (self.has_succeeded.load(Relaxed) || tried.elapsed() < FIRST_404S));
                 last = outcome;
-                if is_retryable && tried.elapsed() <= self.config.retry_timeout {
+                // An attempt counts for one request timeout at most, so that a long transfer that breaks off is retried too.
+                let took = tried.elapsed().saturating_sub(tried_before);
+                retry_timeout =
+                    retry_timeout.saturating_add(took.saturating_sub(self.config.request_timeout));
+                if is_retryable && tried.elapsed() < retry_timeout {
                     backoff.pause(MAX_BACKOFF).await;
                     return None;
                 }
@@ -296,7 +302,8 @@ pub(super) async fn stall(
 ) -> Duration {
     let mut next = WARN_AFTER.min(timeout);
     loop {
-        availability.sleep(next).await;
+        // An outage stands still during an upload, and leaps if the upload fails.
+        availability.sleep(next.clamp(MIN_PAUSE, WARN_AFTER)).await;
         let outage = availability.outage();
         if outage >= timeout {
             return outage;

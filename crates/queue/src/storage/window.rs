@@ -2,16 +2,21 @@
 //! round of answers, like TCP's congestion window. Requests at the end of the log never wait for it.
 
 use parking_lot::Mutex;
+use rustix::process::{Resource, getrlimit};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
 use crate::storage::Store;
-use crate::storage::pool::share_of_open_files;
 
 /// At 30 ms a GET, this is more than the 5,500 GETs a second that S3 allows for a prefix.
 const MAX_IN_FLIGHT: usize = 256;
 /// With two GETs in flight, a key that is throttled for long doesn't hold up all others.
 const MIN_IN_FLIGHT: usize = 2;
+
+/// This process's limit of open files, divided by `parts`.
+pub(super) fn share_of_open_files(parts: u64) -> usize {
+    usize::try_from(getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) / parts).unwrap_or(usize::MAX)
+}
 
 #[derive(Debug)]
 pub(super) struct Window {

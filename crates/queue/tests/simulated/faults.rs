@@ -5,6 +5,7 @@ mod catch_up;
 mod discovery;
 mod proxy;
 mod reads;
+mod thin_line;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -97,7 +97,7 @@ pub struct Config {
     pub region: String,
     /// How requests are signed.
     pub credentials: Credentials,
-    /// Longest a single attempt may take, connecting and body included.
+    /// Longest a single attempt may take, without the time in which its body is moving.
     pub request_timeout: Duration,
     /// Longest that a request is retried, all attempts together, while the store answers other requests.
     pub retry_timeout: Duration,

@@ -7,7 +7,7 @@ use object_store::aws::{AwsAuthorizer, AwsCredential};
 use object_store::client::{HttpError, HttpRequest, HttpResponse, HttpService};
 use s3mq_queue::Lake;
 use s3mq_queue::storage::{Config, Credentials, Store};
-use s3mq_seam::Timeout;
+
 use s3mq_server::Server;
 use s3mq_testkit::S3;
 
@@ -40,6 +40,6 @@ impl HttpService for Upstream {
         // The client has signed the address of the proxy.
         let keys = AwsCredential { key_id: access_key, secret_key, token: None };
         AwsAuthorizer::new(&keys, "s3", "us-east-1").authorize(&mut request, None);
-        s3mq_testkit::client(Timeout::Total(DEADLINE)).execute(request).await
+        s3mq_testkit::client(DEADLINE).execute(request).await
     }
 }

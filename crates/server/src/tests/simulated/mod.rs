@@ -16,7 +16,7 @@ use aws_smithy_runtime_api::client::http::{
     HttpConnector, HttpConnectorFuture, SharedHttpConnector, http_client_fn,
 };
 use object_store::client::HttpError;
-use s3mq_seam::Timeout;
+
 use tokio::io::DuplexStream;
 use tokio::time::Instant;
 
@@ -43,7 +43,7 @@ impl HttpConnector for Connector {
             let (head, body) = request.try_into_http1x().unwrap().into_parts();
             let body = ByteStream::new(body).collect().await.unwrap().into_bytes();
             let request = http::Request::from_parts(head, body.into());
-            let answer = s3mq_testkit::client(Timeout::Total(24 * HOUR)).execute(request).await;
+            let answer = s3mq_testkit::client(24 * HOUR).execute(request).await;
             let (head, body) = answer.map_err(broken)?.into_parts();
             let body = SdkBody::from(body.bytes().await.map_err(broken)?);
             Ok(HttpResponse::try_from(http::Response::from_parts(head, body)).unwrap())

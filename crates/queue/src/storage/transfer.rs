@@ -1,0 +1,194 @@
+//! The request timeout, which doesn't count the time in which a body is moving.
+//!
+//! Each byte of a body pays for the time that it would take on the slowest line that we support. An attempt times out
+//! once it has run for the request timeout beyond what its bytes have paid for.
+//!
+//! The end of an upload can't be watched, since sockets and proxies buffer megabytes. So an upload gets a *grace* on top,
+//! which follows from the speed of the upload before it.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use http::header::CONTENT_LENGTH;
+use hyper::body::{Body, Frame, SizeHint};
+use object_store::client::{
+    HttpClient, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse, HttpResponseBody,
+    HttpService,
+};
+use parking_lot::Mutex;
+use tokio::time::{Instant, Sleep, sleep_until};
+
+use super::connection::{ConnectionState, text};
+use super::line::{Direction, MIN_BYTES_PER_SECOND, is_large};
+
+/// An upload is handed to its connection in pieces of this size.
+const PIECE_BYTES: usize = 64 << 10;
+/// Buffers take the first pieces of an upload within this time, even if the store is frozen.
+const FILLING_BUFFERS: Duration = Duration::from_secs(1);
+
+/// An extension of a request, which the HTTP client applies to the body. `object_store`'s own type of body can't be
+/// watched. The test kit's client knows this type too.
+pub(super) type WatchBody = Arc<dyn Fn(HttpRequestBody) -> HttpResponseBody + Send + Sync>;
+
+/// An extension of a request: whose request it is, and the grace of its upload.
+#[derive(Clone, Default)]
+pub(super) struct Sender {
+    pub(super) state: Option<Arc<ConnectionState>>,
+    pub(super) grace: Duration,
+}
+
+/// Gives each request of a client the request timeout.
+pub(super) fn timed(client: HttpClient, timeout: Duration) -> HttpClient {
+    HttpClient::new(Timed { client, timeout })
+}
+
+#[derive(Debug)]
+struct Timed {
+    client: HttpClient,
+    timeout: Duration,
+}
+
+#[async_trait::async_trait]
+impl HttpService for Timed {
+    async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let Sender { state, grace } = request.extensions_mut().remove().unwrap_or_default();
+        let began = Instant::now();
+        let attempt = Arc::new(Attempt {
+            state,
+            began,
+            paid_until: began.into(),
+            timeout: self.timeout.saturating_add(grace),
+        });
+        if request.body().content_length() > PIECE_BYTES {
+            let attempt = attempt.clone();
+            let watch = move |body| {
+                HttpResponseBody::new(Upload { body, left: Bytes::new(), attempt: attempt.clone() })
+            };
+            request.extensions_mut().insert::<WatchBody>(Arc::new(watch));
+        }
+        let mut timer = Box::pin(sleep_until(attempt.deadline()));
+        let answer = tokio::select! {
+            biased;
+            answer = self.client.execute(request) => answer?,
+            error = std::future::poll_fn(|context| attempt.poll_timeout(&mut timer, context)) => return Err(error),
+        };
+        let length = text(answer.headers(), CONTENT_LENGTH).and_then(|length| length.parse().ok());
+        let state =
+            attempt.state.clone().filter(|_| answer.status().is_success() && length.is_some_and(is_large));
+        state.iter().for_each(|state| state.line.begin(Direction::Down));
+        Ok(answer.map(|body| HttpResponseBody::new(Download { body, attempt, timer, state })))
+    }
+}
+
+struct Attempt {
+    state: Option<Arc<ConnectionState>>,
+    began: Instant,
+    /// Never in the future, so that a fast start doesn't pay for a dead connection.
+    paid_until: Mutex<Instant>,
+    timeout: Duration,
+}
+
+impl Attempt {
+    fn moved(&self, bytes: usize) {
+        // The requests in flight share the line.
+        let sharing = self.state.as_ref().map_or(1, |state| state.availability.waiting().max(1));
+        let mut paid_until = self.paid_until.lock();
+        *paid_until = Instant::now()
+            .min(*paid_until + Duration::from_secs_f64(bytes as f64 / MIN_BYTES_PER_SECOND) * sharing);
+    }
+
+    fn deadline(&self) -> Instant {
+        const NEVER: Duration = Duration::from_secs(1 << 30);
+        *self.paid_until.lock() + self.timeout.min(NEVER)
+    }
+
+    fn poll_timeout(&self, timer: &mut Pin<Box<Sleep>>, context: &mut Context<'_>) -> Poll<HttpError> {
+        loop {
+            ready!(timer.as_mut().poll(context));
+            if self.deadline() <= timer.deadline() {
+                return Poll::Ready(HttpError::new(
+                    HttpErrorKind::Timeout,
+                    io::Error::from(io::ErrorKind::TimedOut),
+                ));
+            }
+            timer.as_mut().reset(self.deadline());
+        }
+    }
+}
+
+type Polled = Poll<Option<Result<Frame<Bytes>, HttpError>>>;
+
+struct Upload {
+    body: HttpRequestBody,
+    /// The rest of the body's current frame.
+    left: Bytes,
+    attempt: Arc<Attempt>,
+}
+
+impl Body for Upload {
+    type Data = Bytes;
+    type Error = HttpError;
+
+    fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Polled {
+        let Self { body, left, attempt } = self.get_mut();
+        while left.is_empty() {
+            let Some(frame) = ready!(Pin::new(&mut *body).poll_frame(context)) else {
+                return Poll::Ready(None);
+            };
+            *left = frame?.into_data().unwrap_or_default();
+        }
+        let piece = left.split_to(left.len().min(PIECE_BYTES));
+        attempt.moved(piece.len());
+        if let Some(state) = attempt.state.as_ref().filter(|_| attempt.began.elapsed() > FILLING_BUFFERS) {
+            state.availability.answered();
+        }
+        Poll::Ready(Some(Ok(Frame::data(piece))))
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        SizeHint::with_exact(self.body.size_hint().lower() + self.left.len() as u64)
+    }
+}
+
+struct Download {
+    body: HttpResponseBody,
+    attempt: Arc<Attempt>,
+    timer: Pin<Box<Sleep>>,
+    /// The connection that counts this download, if it is large.
+    state: Option<Arc<ConnectionState>>,
+}
+
+impl Body for Download {
+    type Data = Bytes;
+    type Error = HttpError;
+
+    fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Polled {
+        let Self { body, attempt, timer, state } = self.get_mut();
+        let Poll::Ready(frame) = Pin::new(body).poll_frame(context) else {
+            return attempt.poll_timeout(timer, context).map(|error| Some(Err(error)));
+        };
+        if let Some(data) = frame.as_ref().and_then(|frame| frame.as_ref().ok()?.data_ref()) {
+            attempt.moved(data.len());
+            if let Some(state) = state {
+                state.line.carried(Direction::Down, data.len() as u64);
+                state.availability.answered();
+            }
+        }
+        Poll::Ready(frame)
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
+
+impl Drop for Download {
+    fn drop(&mut self) {
+        self.state.iter().for_each(|state| state.line.end(Direction::Down));
+    }
+}
