@@ -114,7 +114,7 @@ class Received:
         self.exact = Exact(self.latency_us[self.measured])
 
     @classmethod
-    def of_consumer(cls, directory, name, run, pause):
+    def of_consumer(cls, directory, name, run, pause, first_due_us):
         with warnings.catch_warnings():
             warnings.simplefilter("ignore")  # numpy's, of a file without values
             # Of a table's subscription, the sixth column counts redeliveries, which aren't measured.
@@ -123,7 +123,7 @@ class Received:
         values = values[~values[:, 2:].any(axis=1)]
         due_us, received_us = values[:, 0], values[:, 1]
         # Measured is what was due within the window, which is counted from the first message.
-        since_first_us = due_us - due_us[0] if len(values) else due_us
+        since_first_us = due_us - (first_due_us or due_us[0]) if len(values) else due_us
         warm_us, measured_us = whole_us(run["warmup_seconds"]), whole_us(run["measured_seconds"])
         behind = np.zeros(len(values), dtype=bool)
         if pause:
@@ -151,7 +151,8 @@ class Run:
         # One consumer's files are those of the rate.
         names = names if len(names) > 1 else [rate]
         pauses = [each["pause"] for each in self.result["consumers"]]
-        self.consumers = [Received.of_consumer(directory, name, self.run, pause) for name, pause in zip(names, pauses)]
+        first_due_us = self.result.get("first_due_us")
+        self.consumers = [Received.of_consumer(directory, name, self.run, pause, first_due_us) for name, pause in zip(names, pauses)]
         self.all = Received.of_all(rate, self.consumers)
         self.tables = [each["table"] for each in self.result["consumers"]]
         self.is_kafka = "kafka" in self.run

@@ -142,5 +142,5 @@ pub async fn run(
     let receiver = delta::receiver(&queue, options, subscription, config.commit_interval, &stop, report)
         .await
         .map_err(consumer_error)?;
-    consumer::consume(&settings, receiver, &stop, sink).await.map_err(consumer_error)
+    consumer::consume(&settings, receiver, &stop, None, sink).await.map_err(consumer_error)
 }

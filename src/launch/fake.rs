@@ -74,7 +74,11 @@ impl Actor {
         let report = move |event| drop(events.send(event));
         if role.kind == Kind::Consumer {
             let files = consumer::Files::create(&role.consumer(), report).unwrap();
-            consumer::run(&role.consumer(), topic, &role.anchor, &stop, files).await.map(drop)
+            let first_due =
+                Box::pin(async move { self.start_us.wait_for(|us| *us > 0).await.ok().map(|us| *us) });
+            consumer::run(&role.consumer(), topic, &role.anchor, &stop, Some(first_due), files)
+                .await
+                .map(drop)
         } else {
             let settings = producer::Settings::new(&role.producer(), role.anchor.clone())?;
             let settings = producer::Settings { end: self.end.clone(), ..settings };

@@ -61,7 +61,7 @@ pub(crate) trait Worker: Send {
     /// Returns the next event, or the end after the last one. Cancel safe.
     async fn next(&mut self) -> io::Result<WorkerEvent>;
 
-    /// Tells a producer that is ready when its schedule starts, in Unix microseconds.
+    /// Tells a producer when its schedule starts, or a consumer when the first message is due, in Unix microseconds.
     async fn start_at(&mut self, start_us: i64);
 
     /// Tells a producer that has started to end its schedule once all producers together have sent `messages`.

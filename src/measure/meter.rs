@@ -74,6 +74,11 @@ impl Meter {
         Self { window, ..Self::default() }
     }
 
+    /// Counts the window from the first message of the whole run, which may go to another consumer.
+    pub(crate) fn begin_at(&mut self, first_due_us: i64) {
+        self.first_due_us = Some(first_due_us);
+    }
+
     /// Records that `count` messages due at `due_us` were received at `received_us`, both in Unix microseconds. Returns
     /// whether they are measured. That depends on when they were *due*, however late they came.
     pub fn record(&mut self, due_us: i64, received_us: i64, count: u64) -> bool {

@@ -361,6 +361,10 @@ pub(crate) struct StepReport {
     pub(crate) round_trips_us: Option<u64>,
     /// Messages planned and never committed.
     pub(crate) unsent: u64,
+    /// When the first message was due, in Unix microseconds. The warm-up of all consumers begins then. Older results
+    /// lack it.
+    #[serde(default)]
+    pub(crate) first_due_us: Option<i64>,
     /// The start of the first interval of `{rate}.intervals.csv`, in Unix microseconds of the same clock as the raw output;
     /// `null` if the file has no rows.
     pub(crate) timeline_start_us: Option<i64>,

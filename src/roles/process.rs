@@ -77,10 +77,13 @@ impl Process {
         connect: impl Future<Output = Result<T, Failure>>,
     ) -> Result<Exit, Failure> {
         watch_pauses();
-        let stop = signals::watch(self.exit_on_stdin_eof)?;
+        let (sender, line) = args.bench_arrival.map(|_| oneshot::channel::<String>()).unzip();
+        let stop = signals::watch_and_read(self.exit_on_stdin_eof, sender)?;
+        let first_due = line.map(|line| Box::pin(async { line.await.ok()?.trim().parse().ok() }) as _);
         let files = consumer::Files::create(args, self.reporter("consumer", args.expected_messages))
             .map_err(|error| Failure::usage(format!("cannot write results: {error}")))?;
-        let work = async { consumer::run(args, &connect.await?, &self.anchor, &stop, files).await };
+        let work =
+            async { consumer::run(args, &connect.await?, &self.anchor, &stop, first_due, files).await };
         consumer::outcome(args, name, self.quiet, &until_stopped(&stop, work).await?)
     }
 }

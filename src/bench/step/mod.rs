@@ -23,6 +23,7 @@ use crate::model::events::Event;
 use crate::model::result::StepReport;
 use crate::model::role::{Kind, Paths, Role, ready_timeout};
 use crate::model::units::Rate;
+use crate::model::workload::{Arrivals, Share};
 use crate::roles::Timeout;
 use s3mq_clock::Anchor;
 use state::StepState;
@@ -234,7 +235,7 @@ impl Step<'_> {
     }
 
     /// Called when all processes that were started are ready. The first time, these are the consumers, and the producers
-    /// are started. The second time, all producers are sent the same start time of the schedule.
+    /// are started. The second time, all processes are told when the schedule starts.
     async fn on_all_ready(
         &self,
         state: &mut StepState,
@@ -252,9 +253,14 @@ impl Step<'_> {
             // measured.
             start_us += (-start_us).rem_euclid(run.commit.interval().as_micros() as i64);
         }
-        for process in roles.running().filter(|process| process.kind == Kind::Producer) {
-            process.worker.start_at(start_us).await;
+        let first = Arrivals::new(self.rate, 1, run.arrival.arrival, run.arrival.seed, Share::WHOLE).next;
+        for process in roles.running() {
+            process
+                .worker
+                .start_at(start_us + if process.kind == Kind::Consumer { first.us } else { 0 })
+                .await;
         }
+        state.first_due_us = Some(start_us + first.us);
         state.start_us = Some(anchor.since_us(start_us));
         Ok(())
     }

@@ -76,6 +76,7 @@ impl Step<'_> {
             loads,
             round_trips_us: self.config.round_trips_us,
             unsent: producer.planned.saturating_sub(producer.committed),
+            first_due_us: state.first_due_us,
             timeline_start_us: timeline.start_us.map(|start_us| anchor.origin_us() + start_us),
             marks,
             retention,

@@ -21,6 +21,8 @@ pub(super) struct StepState {
     pub(super) roles: Roles,
     /// The start of the schedule, in microseconds since the anchor.
     pub(super) start_us: Option<i64>,
+    /// When the first message is due, in Unix microseconds.
+    pub(super) first_due_us: Option<i64>,
     pub(super) timeline: Timeline,
     pub(super) marks: Vec<Mark>,
     pub(super) retention: Vec<MaintenanceRound>,
@@ -43,6 +45,7 @@ impl StepState {
         Self {
             roles: Roles::default(),
             start_us: None,
+            first_due_us: None,
             timeline,
             marks: Vec::new(),
             retention: Vec::new(),

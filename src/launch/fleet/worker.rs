@@ -155,7 +155,7 @@ impl Session<'_> {
         let (outbox, (cue, cues)) = (self.outbox.clone(), mpsc::unbounded_channel());
         self.cues.insert(id, cue);
         self.roles.spawn(async move {
-            let ended = relay(id, &mut *worker, &role.anchor, cues, &outbox).await;
+            let ended = relay(id, &mut *worker, &role, cues, &outbox).await;
             worker.end().await;
             outbox.send(&Report::Ended(id, ended));
         });
@@ -174,7 +174,7 @@ impl Session<'_> {
 async fn relay(
     id: RoleId,
     role: &mut dyn Worker,
-    anchor: &Anchor,
+    Role { anchor, kind, .. }: &Role,
     mut cues: mpsc::UnboundedReceiver<WorkerCommand>,
     outbox: &Outbox,
 ) -> Result<i32, String> {
@@ -184,7 +184,7 @@ async fn relay(
         tokio::select! {
             cue = cues.recv() => match cue {
                 // The delay would count as latency of the first messages.
-                Some(WorkerCommand::StartAt(start_us)) if anchor.now_us() > start_us => {
+                Some(WorkerCommand::StartAt(start_us)) if *kind == Kind::Producer && anchor.now_us() > start_us => {
                     let late_ms = (anchor.now_us() - start_us) / 1_000;
                     return Err(format!("it got its start time {late_ms} ms too late; is the host or the store overloaded?"));
                 }

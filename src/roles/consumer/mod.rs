@@ -13,6 +13,7 @@ use std::io;
 use std::ops::Range;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
@@ -81,17 +82,21 @@ impl Settings {
     }
 }
 
-/// Runs a consumer of `topic` to its end.
+/// Gives the due time of a bench's first message, in Unix microseconds.
+pub(crate) type FirstDue = BoxFuture<'static, Option<i64>>;
+
+/// Runs a consumer of `topic` to its end. Without `first_due`, the warm-up begins with the consumer's own first message.
 pub(crate) async fn run<T: Topic>(
     args: &ConsumerArgs,
     topic: &T,
     anchor: &Anchor,
     stop: &CancellationToken,
+    first_due: Option<FirstDue>,
     mut files: Files<T::Batch>,
 ) -> Result<ConsumerSummary, Failure> {
     let settings = Settings::new(args, anchor);
     let receiver = topic.receiver(args, anchor, stop, &mut |event| files.report(event)).await?;
-    let consumed = consume(&settings, receiver, stop, &mut files).await;
+    let consumed = consume(&settings, receiver, stop, first_due, &mut files).await;
     // A bench goes on without a consumer that lost its lease, and needs its files. The first error says more.
     let consumed = consumed.inspect_err(|_| drop(files.end(false))).map_err(Into::into)?;
     let summary = consumed.summary.clone();
@@ -107,6 +112,7 @@ pub(crate) async fn consume<Batch: Delivery, Error: From<io::Error> + Send>(
     settings: &Settings,
     mut receiver: Box<dyn Receiver<Batch = Batch, Error = Error>>,
     stop: &CancellationToken,
+    mut first_due: Option<FirstDue>,
     sink: &mut impl Sink<Batch = Batch>,
 ) -> Result<Consumed, Error> {
     let mut tally = Tally::new(settings, receiver.follows());
@@ -126,6 +132,11 @@ pub(crate) async fn consume<Batch: Delivery, Error: From<io::Error> + Send>(
                         idle = Idle::Paused;
                     }
                     None => {
+                        if let Some(first_due) = first_due.take()
+                            && let Some(Some(us)) = stop.run_until_cancelled(first_due).await
+                        {
+                            tally.meter.begin_at(us);
+                        }
                         tally.take(&batch, receiver.health(), sink)?;
                         receiver.acknowledge(batch);
                         is_alive = true;

@@ -31,7 +31,7 @@ pub(super) struct Tally<'a> {
     interval_messages: u64,
     /// When the last delivered message was due, in Unix microseconds.
     last_due_us: Option<i64>,
-    meter: Meter,
+    pub(super) meter: Meter,
     pub(super) ledger: Ledger<ProducerEpoch>,
     pub(super) received: u64,
     /// Messages until the next row of percentiles.
