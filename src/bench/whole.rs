@@ -8,6 +8,7 @@ use crate::model::events::{
     Requests, StoreClock, StoreStalls,
 };
 use crate::model::groups::SubscriptionReport;
+use crate::model::lease::LostLease;
 use crate::model::result::Process;
 use crate::system::machine::ResourceUsage;
 
@@ -33,6 +34,7 @@ pub(super) fn producer(processes: &mut [Process<Produced>]) -> Option<ProducerSu
 pub(super) fn consumer(
     processes: &mut [Process<Consumed>],
     run: &RunArgs,
+    lost_leases: &[LostLease],
 ) -> Option<(ConsumerSummary, Vec<SubscriptionReport>)> {
     let (percentiles, mut names) = (&run.percentiles.percentiles, run.subscription.names());
     let (mut all, mut groups, mut subscriptions) = (Sample::default(), Vec::new(), Vec::new());
@@ -47,7 +49,8 @@ pub(super) fn consumer(
         all.merge(&sample);
         let mut group = members.iter().map(|member| member.account.summary.clone()).reduce(add_consumers)?;
         if let Some(name) = names.next() {
-            group.integrity = Integrity::of_parts(group.integrity);
+            let has_drained = members.iter().all(|member| !is_behind(member, &*members, lost_leases));
+            group.integrity = Integrity::of_group(group.integrity, has_drained);
             subscriptions.push(SubscriptionReport {
                 name: name.clone(),
                 consumers: members.iter().map(|member| member.number).collect(),
@@ -58,6 +61,19 @@ pub(super) fn consumer(
     }
     let whole = groups.into_iter().reduce(add_consumers)?;
     Some((with_latencies(whole, &all, percentiles), subscriptions))
+}
+
+/// Whether a consumer has left messages unread. If it lost its lease, another member of its `group` may have read them.
+pub(super) fn is_behind<'a>(
+    consumer: &Process<Consumed>,
+    group: impl IntoIterator<Item = &'a Process<Consumed>>,
+    lost_leases: &[LostLease],
+) -> bool {
+    let has_all = |one: &Process<Consumed>| one.account.summary.ended.has_all();
+    match lost_leases.iter().any(|lost| lost.consumer == consumer.number) {
+        true => !group.into_iter().any(|other| other.table == consumer.table && has_all(other)),
+        false => !has_all(consumer),
+    }
 }
 
 fn with_latencies(summary: ConsumerSummary, sample: &Sample, percentiles: &Percentiles) -> ConsumerSummary {

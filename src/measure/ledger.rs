@@ -183,16 +183,21 @@ pub struct Integrity<K> {
 impl<K: Ord + Copy> Integrity<K> {
     /// Merges the accounts of consumers that each got a part of the streams. A message is lost if none of them got it.
     pub fn of_parts(parts: Self) -> Self {
+        Self::of_group(parts, true)
+    }
+
+    /// Like `of_parts`. Unless the group `has_drained`, a message that none of them got may still be waiting for them.
+    pub(crate) fn of_group(parts: Self, has_drained: bool) -> Self {
         let mut streams: BTreeMap<K, Vec<StreamIntegrity<K>>> = BTreeMap::new();
         for part in parts.streams {
             streams.entry(part.stream).or_default().push(part);
         }
-        Self { streams: streams.into_iter().map(|(key, parts)| merge(key, &parts)).collect() }
+        Self { streams: streams.into_iter().map(|(key, parts)| merge(key, &parts, has_drained)).collect() }
     }
 }
 
 /// Merges the accounts of a stream's parts.
-fn merge<K>(key: K, parts: &[StreamIntegrity<K>]) -> StreamIntegrity<K> {
+fn merge<K>(key: K, parts: &[StreamIntegrity<K>], has_drained: bool) -> StreamIntegrity<K> {
     let sum = |count: fn(&StreamIntegrity<K>) -> u64| parts.iter().map(count).sum::<u64>();
     let mut whole =
         Stream { ended_with: parts.iter().filter_map(|part| part.ended_with).max(), ..Stream::default() };
@@ -202,7 +207,7 @@ fn merge<K>(key: K, parts: &[StreamIntegrity<K>]) -> StreamIntegrity<K> {
     let (received, duplicated) = (sum(|part| part.received), sum(|part| part.duplicated));
     let is_exact = parts.iter().all(|part| part.received_ranges.is_some());
     // `shared` are the messages that several consumers got.
-    let (lost, first_lost, shared) = match whole.ended_with {
+    let (lost, first_lost, shared) = match whole.ended_with.filter(|_| has_drained) {
         Some(_) if is_exact => (total(&whole.gaps()), first_of(&whole.gaps()), whole.duplicated),
         Some(sent) => {
             let distinct = received - duplicated;

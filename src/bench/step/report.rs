@@ -31,7 +31,7 @@ impl Step<'_> {
         let (mut producers, mut consumers) = roles.accounts();
         let mut producer = whole::producer(&mut producers)?;
         producer.interrupted = is_interrupted;
-        let (consumer, subscriptions) = whole::consumer(&mut consumers, run)?;
+        let (consumer, subscriptions) = whole::consumer(&mut consumers, run, &lost_leases)?;
         let (bench_pause_seconds, warmup_seconds) =
             (longest_pause.as_secs_f64(), run.warmup_seconds.unwrap_or(0.0));
         let interval_seconds = run.timeline.interval_seconds.as_f64();

@@ -237,7 +237,7 @@ impl<'a> Tally<'a> {
         self.lost_files += 1;
         self.lost_rows = self.lost_rows.saturating_add(lost.messages);
         match lost.numbers {
-            Some((stream, numbers)) => self.ledger.committed(&stream, numbers),
+            Some((stream, numbers)) => self.ledger.skipped(&stream, numbers),
             None => self.lost_untracked = self.lost_untracked.saturating_add(lost.messages),
         }
     }
