@@ -35,7 +35,7 @@ impl Ticks {
     }
 }
 
-/// Counts for how long a role has reported nothing. A role reports every second, unless it waits for the store.
+/// Counts for how long a role has reported nothing. A role reports every second.
 pub(super) struct IdleTimeout {
     seconds: u64,
     max_seconds: u64,

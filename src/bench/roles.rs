@@ -163,16 +163,6 @@ impl Roles {
         all.into_values().collect()
     }
 
-    /// Whether the process at `index` lost its lease, and another consumer with the same assignment is left to get its
-    /// messages.
-    pub(super) fn is_replaced(&self, index: usize) -> bool {
-        let RoleProcess { lost_lease, assignment, .. } = &self.0[index];
-        lost_lease.is_some()
-            && self
-                .with_kind(Kind::Consumer)
-                .any(|other| other.assignment == *assignment && other.lost_lease.is_none())
-    }
-
     pub(super) fn lost_leases(&self) -> Vec<LostLease> {
         self.0
             .iter()

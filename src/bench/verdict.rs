@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::whole;
 use crate::analysis::machine_limits;
 use crate::analysis::timeline::TimelineRow;
 use crate::measure::Trend;
@@ -54,8 +55,7 @@ pub(super) fn verdict(evidence: &Evidence<'_>) -> (Verdict, bool) {
     }
     let is_behind = |consumer: &&Process<Consumed>| {
         // An interruption doesn't wait for the drain deadline.
-        !consumer.account.summary.ended.has_all()
-            && lost_lease(consumer).is_none()
+        whole::is_behind(consumer, evidence.group_of(consumer), evidence.lost_leases)
             && !evidence.producer.interrupted
     };
     let behind: Vec<_> =
@@ -80,6 +80,11 @@ pub(super) fn verdict(evidence: &Evidence<'_>) -> (Verdict, bool) {
 }
 
 impl Evidence<'_> {
+    fn group_of(&self, consumer: &Process<Consumed>) -> impl Iterator<Item = &Process<Consumed>> {
+        let own = self.subscriptions.iter().find(|one| one.consumers.contains(&consumer.number));
+        self.consumers.iter().filter(move |other| own.is_none_or(|own| own.consumers.contains(&other.number)))
+    }
+
     /// The trend decides. Where it can't, a rate is sustained unless it is plainly behind.
     fn falling_behind(&self) -> Vec<String> {
         let reasons = match self.trend {

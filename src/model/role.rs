@@ -13,7 +13,7 @@ use super::config::{
 use super::result::RunInfo;
 use super::text;
 use super::units::{Rate, Seconds};
-use super::workload::{PartitionBy, Share};
+use super::workload::Share;
 use s3mq_clock::Anchor;
 use s3mq_queue::StartAt;
 
@@ -162,16 +162,7 @@ impl Role {
         let (info, run) = (&self.info, self.info.run.clone());
         let tables = run.processes.tables;
         let messages_per_second = self.rate.per_second() / f64::from(tables);
-        // With a slow schedule, the time between two messages may exceed the drain timeout, so it is added. With keys, a table
-        // may get no message until the end of the schedule.
-        let between_messages = match run.keys.partition_by {
-            PartitionBy::RoundRobin => 1.0 / messages_per_second,
-            PartitionBy::Key => run.seconds_to_stream.as_f64(),
-        };
-        let quiet_seconds = between_messages + 2.0 * run.commit.interval().as_secs_f64();
-        let drain_seconds = info.deadlines.drain_timeout_seconds.as_f64() + quiet_seconds;
-        // The first message is sent only after the other consumers, and then the producers, have opened their tables.
-        let wait_seconds = 2.0 * ready_timeout(info).as_secs_f64() + drain_seconds;
+
         let seconds = |seconds: f64| Seconds::try_from(seconds).unwrap_or(Seconds::MAX);
         let warmup_seconds = run.warmup_seconds.unwrap_or(0.0);
         let pause = run.consumer_pause.filter(|_| self.number == 1);
@@ -190,8 +181,9 @@ impl Role {
             // The pause lies in the middle of the measured time.
             pause_after_seconds: pause
                 .map(|pause| seconds(warmup_seconds + (run.measured_seconds - pause.as_f64()) / 2.0)),
-            wait_timeout_seconds: seconds(wait_seconds),
-            drain_timeout_seconds: seconds(drain_seconds),
+            // Only the bench knows whether a consumer is idle or behind, so the bench ends it.
+            wait_timeout_seconds: Seconds::MAX,
+            drain_timeout_seconds: Seconds::MAX,
             poll: info.poll_options(),
             flow: defaults(),
             subscription: self.subscription(),

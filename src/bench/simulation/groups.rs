@@ -5,10 +5,10 @@ use serde_json::json;
 use super::tables::Bench;
 use super::*;
 use crate::analysis::Interval;
-use crate::analysis::fixtures::nothing_measured;
 use crate::bench::runs::refuse_lossy;
 use crate::exit::Exit;
 use crate::model::events::Consumed;
+use crate::model::events::ConsumerSummary;
 use crate::model::lease::{LeaseLoss, LeaseLossCause};
 
 const TWO: &str = "--subscription billing --subscription search";
@@ -80,14 +80,20 @@ fn no_consumer_takes_over_for_one_of_another_subscription() {
         if actor.role.kind == Kind::Producer || actor.role.number == 1 {
             return actor.play(memory).await;
         }
-        let consumed = Box::new(Consumed { summary: nothing_measured().consumer, sample: None });
+        let files = &actor.role.paths.results;
+        for path in [&files.output_path, &files.hlog_output_path] {
+            PartialFile::create(path.as_ref().unwrap()).unwrap();
+        }
+        let summary = ConsumerSummary::default();
+        let consumed = Box::new(Consumed { summary, sample: None });
         let cause = LeaseLossCause::Unknown;
         let loss = LeaseLoss { at_us: 0, lease_seconds: 3.0, stood_still_seconds: 0.0, cause };
         actor.say(Event::Ready);
         actor.say(Event::LostLease { loss, consumed });
         actor.say(Event::Failed { error: "no lease".to_owned(), exit_code: 1, requests: None });
     }));
-    assert_eq!((steps.len(), &*error), (0, "rate 1000: the consumer 2 of 2 (search) failed: no lease"));
+    assert_eq!(error, "");
+    assert_eq!(steps[0].verdict.outcome, Outcome::Collapsed);
 }
 
 #[test]

@@ -92,7 +92,6 @@ impl StepState {
     }
 
     pub(super) fn event(&mut self, index: usize, event: Event) -> Result<(), Problem> {
-        let is_replaced = matches!(event, Event::Failed { .. }) && self.roles.is_replaced(index);
         let process = &mut self.roles.0[index];
         match event {
             Event::Progress { messages, unanswered_seconds } => {
@@ -105,7 +104,7 @@ impl StepState {
             Event::LostLease { loss, consumed } => {
                 (process.lost_lease, process.account) = (Some(loss), Some(FinalReport::Consumed(consumed)));
             }
-            Event::Failed { .. } if is_replaced => {}
+            Event::Failed { .. } if process.lost_lease.is_some() => {}
             Event::Failed { error, exit_code, .. } => return Err(failure(&error, exit_code)),
             Event::Sent(interval) => {
                 process.interval = Some(interval.index);

@@ -180,7 +180,13 @@ pub(crate) async fn consume<Batch: Delivery, Error: From<io::Error> + Send>(
             idle = Idle::begin(limit, receiver.health());
         }
         let seen = Seen { messages: tally.accounted_for(), ended_streams: tally.ledger.ended(), is_tick };
-        match (receiver.has_all(settings.until, seen).await, settings.until) {
+        // Finding out may take requests, for which a consumer that is asked to end has no time.
+        let has_all = tokio::select! {
+            biased;
+            has_all = receiver.has_all(settings.until, seen) => has_all,
+            () = stop.cancelled() => break Ok(Ended::Interrupted),
+        };
+        match (has_all, settings.until) {
             (Ok(false), _) => {}
             (Ok(true), Until::Messages(_)) => break Ok(Ended::Expected),
             (Ok(true), Until::Producers(_)) => break Ok(Ended::EndOfStream),

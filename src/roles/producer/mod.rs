@@ -15,6 +15,7 @@ use std::time::Duration;
 use s3mq_seam::{random, spawn_blocking};
 use tokio::sync::mpsc::{self, UnboundedSender};
 use tokio::task::JoinHandle;
+use tokio::time::Interval;
 use tokio_util::sync::CancellationToken;
 
 use crate::exit::{Exit, Failure};
@@ -171,7 +172,8 @@ pub(crate) async fn produce<S: Sender>(
             batch = batches.recv() => match batch {
                 Some(batch) => {
                     messages += batch.len() as u64;
-                    sender.send(batch).await?;
+                    let progress = Event::progress(messages, sender.health().unanswered());
+                    commits.waiting_for(sender.send(batch), &mut tick, progress).await?;
                 }
                 None => break,
             },
@@ -188,8 +190,9 @@ pub(crate) async fn produce<S: Sender>(
     }
     Event::limited(sender.health().limits()).into_iter().for_each(&mut commits.report);
     let store_server = sender.health().server();
+    let progress = Event::progress(messages, sender.health().unanswered());
     let Sent { by, appended, acknowledged, cold_open, checkpoints, checkpoint_requests, traffic } =
-        sender.finish().await?;
+        commits.waiting_for(sender.finish(), &mut tick, progress).await?;
     commits.take(acknowledged);
     traffic.loads.into_iter().map(Event::Loads).for_each(&mut commits.report);
     let requests = traffic.running_requests;
@@ -258,6 +261,23 @@ struct Commits<Report> {
 }
 
 impl<Report: FnMut(Event)> Commits<Report> {
+    /// Repeats `progress` while the producer waits for a slow store, so that a bench doesn't take it for frozen.
+    async fn waiting_for<T>(
+        &mut self,
+        work: impl Future<Output = T>,
+        tick: &mut Interval,
+        progress: Event,
+    ) -> T {
+        let mut work = std::pin::pin!(work);
+        loop {
+            tokio::select! {
+                biased;
+                done = &mut work => return done,
+                _ = tick.tick() => (self.report)(progress.clone()),
+            }
+        }
+    }
+
     fn take(&mut self, acknowledged: Acknowledged) {
         self.all.merge(&acknowledged.commit_times);
         self.of_interval.merge(&acknowledged.commit_times);

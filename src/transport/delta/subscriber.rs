@@ -9,7 +9,7 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::delivery::{Rows, lose};
@@ -19,6 +19,7 @@ use crate::measure::Follows;
 use crate::model::config::{Subscribed, WorkTime};
 use crate::model::events::{Ended, Event, SubscriptionSummary, progress_ticks};
 use crate::model::role::Kind;
+use crate::model::units::Seconds;
 use crate::transport::{self, Closed, Health, Received, Seen, Until};
 use s3mq_queue::command::{Dispatch, Inbox, OpenSubscription};
 use s3mq_queue::{Delivery, Error, ErrorKind, Messages, Queue, SubscriptionHandle, SubscriptionType};
@@ -28,6 +29,10 @@ const TIMER: Duration = Duration::from_millis(1);
 
 /// How long an interrupted consumer goes on opening its subscription.
 const OPENING_GRACE: Duration = Duration::from_secs(1);
+
+/// How long an interrupted consumer waits for its handlers, and for all of its closing. A role has 3 s to report.
+const HANDLER_GRACE: Duration = Duration::from_secs(1);
+const CLOSING_GRACE: Duration = Duration::from_millis(2_500);
 
 pub(super) struct Subscriber {
     link: Link,
@@ -122,7 +127,9 @@ impl Active {
         // Handlers finish their messages, so that these aren't delivered again.
         self.ending.cancel();
         let mut receivers = Vec::new();
-        while let Some((handler, _)) = self.handlers.next().await {
+        let given_up = Instant::now()
+            + if ended == Ended::Interrupted { HANDLER_GRACE } else { Seconds::MAX.as_duration() };
+        while let Ok(Some((handler, _))) = timeout_at(given_up, self.handlers.next()).await {
             receivers.push(handler.receiver);
         }
         let subscription = self.dispatcher.end().await?;
@@ -237,7 +244,13 @@ impl transport::Receiver for Subscriber {
     }
 
     async fn close(self: Box<Self>, ended: Ended) -> Result<Closed, ReceiveError> {
+        let subscription = self.subscription();
         let closed = match self.active {
+            Some(active) if ended == Ended::Interrupted => {
+                let so_far =
+                    Closed { first_position: active.first_version, subscription, ..Closed::default() };
+                timeout(CLOSING_GRACE, active.close(ended)).await.unwrap_or(Ok(so_far))?
+            }
             Some(active) => active.close(ended).await?,
             None => self.superseded.unwrap_or_default(),
         };
