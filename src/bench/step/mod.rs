@@ -93,6 +93,13 @@ impl Step<'_> {
         };
         let nobody = || self.failed("producer", "ended without a result".to_owned());
         let (mut step, timeline) = self.report(state, &anchor, fleet).ok_or_else(nobody)?;
+        // Consumers count the ends of streams, so the end of another program's stream makes them end early.
+        let mut ended = step.consumer.integrity.streams.iter().filter(|stream| stream.ended_with.is_some());
+        if step.has_store()
+            && ended.any(|stream| step.producers.iter().all(|ours| ours.account.by != stream.stream))
+        {
+            return Err(self.failed("consumer", Problem::NotAlone));
+        }
         if step.producer.interrupted && step.consumer.latency.is_none() {
             return Err(BenchError::Interrupted);
         }
