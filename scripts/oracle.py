@@ -318,7 +318,10 @@ def check_schedule(check, run):
         exact_us = (np.arange(len(due_us)) * 1e12 / round(run.result["rate"] * 1e6)).astype(np.int64)
         if run.run["arrival"] == "burst":
             exact_us = exact_us // 1_000_000 * 1_000_000
-        check.holds(np.array_equal(due_us, due_us[0] + exact_us), "due times are not those of one schedule")
+        interval_ms = run.run["autocommit_duration_ms"]
+        interval_us = 0 if interval_ms == "auto" else interval_ms * 1000
+        is_sparse = run.run["arrival"] == "burst" or run.result["rate"] * interval_us < max(50e6, 10e6 * len(run.result["producers"]))
+        check.holds(np.abs(due_us - due_us[0] - exact_us).max() <= is_sparse * interval_us, "due times are not those of one schedule")
 
 
 def check_pause(check, run):

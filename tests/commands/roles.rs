@@ -163,7 +163,7 @@ fn producers_with_a_share_each_keep_one_schedule() {
     let consumer = store.s3mq(consumer).spawn();
     let producers = [1, 2, 3].map(|number| {
         let command = format!(
-            "producer --lake-path parts --rate 500 --seconds-to-stream 1 --autocommit-duration-ms 50 \
+            "producer --lake-path parts --rate 500 --seconds-to-stream 1 --autocommit-duration-ms 200 \
              --start-on-stdin --schedule-share {number}/3 --producer-id {number}"
         );
         store.s3mq(&command).stdin_of(format!("{start_us}\n")).spawn()

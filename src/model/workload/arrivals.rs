@@ -10,6 +10,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::keys::{Keys, producer_of};
+use super::spread::Spread;
 use crate::model::units::Rate;
 
 /// How the messages of a schedule are spread over time.
@@ -21,7 +22,7 @@ pub enum Arrival {
     Uniform,
     /// As independent senders would: exponential times between messages, drawn from --seed
     Poisson,
-    /// All of a second's messages at its start
+    /// All of a second's messages at once
     Burst,
 }
 
@@ -68,13 +69,8 @@ impl Share {
 
     /// How long before the schedule's start this producer's first commit interval begins, in nanoseconds. The offsets of
     /// all producers are spread evenly over `interval_ns`, so that few commit at the same time.
-    ///
-    /// A burst at the very end of a commit interval would be committed at once, which would make all figures look too good.
-    /// With bursts, the offsets are therefore spread around half an interval, so that a burst waits as long as an average
-    /// message.
-    pub(crate) fn commit_offset_ns(self, arrival: Arrival, interval_ns: u64) -> u64 {
-        let halves = 2 * (self.number - 1) + u64::from(arrival == Arrival::Burst);
-        (u128::from(interval_ns) * u128::from(halves) / u128::from(2 * self.of)) as u64
+    pub(crate) fn commit_offset_ns(self, interval_ns: u64) -> u64 {
+        (u128::from(interval_ns) * u128::from(self.number - 1) / u128::from(self.of)) as u64
     }
 
     /// The number of the first message that may be in this share, and the distance to the next such message.
@@ -138,6 +134,7 @@ pub(crate) struct Arrivals {
     /// How many Poisson arrivals were drawn.
     drawn: u64,
     random: SmallRng,
+    spread: Option<Spread>,
 }
 
 impl Arrivals {
@@ -155,10 +152,27 @@ impl Arrivals {
             next: Due { number: first, us: 0 },
             poisson_us: 0.0,
             drawn: 0,
+            spread: None,
             random: SmallRng::seed_from_u64(seed),
         };
         arrivals.next.us = arrivals.due_us(first);
         arrivals
+    }
+
+    /// [Spreads](Spread) the messages over commit intervals that begin `ahead_ns` before the schedule. Returns whether they
+    /// are sparse enough to need it.
+    pub(crate) fn spread_over(&mut self, interval_ns: u64, ahead_ns: u64) -> bool {
+        let gap_seconds = self.step as f64 / self.rate.per_second();
+        let (gap_seconds, turns) = match self.arrival {
+            Arrival::Uniform => (gap_seconds, self.step),
+            Arrival::Burst => (gap_seconds.floor().max(1.0), 1),
+            Arrival::Poisson => return false,
+        };
+        let shift = self.next.number as f64 / turns as f64;
+        let [interval_us, ahead_us] = [interval_ns, ahead_ns].map(|ns| (ns / 1_000) as i64);
+        self.spread = Some(Spread { gap_us: 1e6 * gap_seconds, interval_us, ahead_us, shift })
+            .filter(|spread| spread.is_needed(turns));
+        self.spread.is_some()
     }
 
     /// Shortens the schedule to at most `max` messages. Returns its new length, in microseconds.
@@ -189,7 +203,7 @@ impl Arrivals {
     }
 
     fn due_us(&mut self, number: u64) -> i64 {
-        match self.arrival {
+        let us = match self.arrival {
             Arrival::Uniform => self.rate.due_us(number),
             Arrival::Burst => self.rate.due_us(number) / 1_000_000 * 1_000_000,
             Arrival::Poisson => {
@@ -201,7 +215,8 @@ impl Arrivals {
                 }
                 self.poisson_us as i64
             }
-        }
+        };
+        self.spread.as_ref().map_or(us, |spread| spread.moved(us, self.rate.due_us(self.messages)))
     }
 }
 
@@ -227,18 +242,11 @@ mod tests {
     }
 
     #[test]
-    fn a_burst_waits_half_an_interval_in_the_mean_of_all_shares() {
-        for of in [1, 2, 3, 16] {
-            let shares = (1..=of).map(|number| Share { number, of, keys: None });
-            let waits: Vec<_> =
-                shares.map(|share| 1_000 - share.commit_offset_ns(Arrival::Burst, 1_000)).collect();
-            let mean = waits.iter().sum::<u64>() as f64 / of as f64;
-            assert!(
-                (mean - 500.0).abs() <= 1.0 && waits.iter().all(|wait| (1..1_000).contains(wait)),
-                "{waits:?}"
-            );
-        }
-        assert_eq!(Share::WHOLE.commit_offset_ns(Arrival::Uniform, 1_000), 0);
+    fn producers_take_turns_to_commit() {
+        assert_eq!(
+            [1, 2, 3, 4].map(|number| Share::new(number, 4).commit_offset_ns(1_000)),
+            [0, 250, 500, 750]
+        );
         assert_eq!((Share { number: 3, of: 3, keys: None }).messages_of(u64::MAX), Some(u64::MAX / 3));
     }
 

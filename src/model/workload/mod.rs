@@ -5,6 +5,7 @@ mod keys;
 mod payload;
 mod records;
 mod rows;
+mod spread;
 mod stamp;
 
 use super::units::{Rate, Seconds};

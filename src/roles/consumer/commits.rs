@@ -38,7 +38,9 @@ impl Commits {
         // The wait for the end of the interval is part of the schedule. With few messages, it drifts from commit to commit.
         let ready_us = sealed.map_or(due_us, |(producer, sealed_us)| {
             let first_us = *self.first_sealed_us.entry(producer).or_insert(sealed_us);
-            sealed_us.min(due_us + (first_us - due_us).rem_euclid(self.interval_us))
+            sealed_us
+                .min(due_us + (first_us - due_us).rem_euclid(self.interval_us))
+                .max(first_us.min(sealed_us))
         });
         self.received += messages;
         let [ready, delivered] = [ready_us, anchor.now_us()].map(|us| anchor.since_us(us) as f64 / 1e6);

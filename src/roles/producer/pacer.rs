@@ -14,10 +14,10 @@ use super::EarlyEnd;
 use super::cutter::{Content, Cutter};
 use super::timeline::Timeline;
 use crate::measure::{Latencies, Run};
+use crate::model::workload::Arrivals;
 use crate::model::workload::Keys;
 use crate::model::workload::Schedule;
 use crate::model::workload::Share;
-use crate::model::workload::{Arrival, Arrivals};
 use crate::transport::{Batch, Batcher, Cadence};
 use s3mq_clock::Anchor;
 
@@ -84,16 +84,13 @@ impl Pacer {
             _ if self.commits_together => {
                 Cadence::into_shared_interval_ns(&self.anchor, self.start_ns, self.interval_ns)
             }
-            Schedule::Paced { arrival, share, .. } => share.commit_offset_ns(arrival, self.interval_ns),
+            Schedule::Paced { share, .. } => share.commit_offset_ns(self.interval_ns),
             Schedule::Flood { .. } | Schedule::FloodFor(_) => 0,
         };
         let cadence = Cadence::new(self.start_ns.saturating_sub(ahead_ns), self.interval_ns);
         let mut batcher = Batcher::new(self.content.batch(), cadence, self.max_batch_bytes);
-        // Turns and the wait of a burst depend on the offset above, so a lost race must not move their intervals.
-        let keeps_offset = matches!(
-            self.schedule,
-            Schedule::Paced { arrival, share, .. } if share != Share::WHOLE || arrival == Arrival::Burst
-        );
+        // Turns depend on the offset above, so a lost race must not move their intervals.
+        let keeps_offset = matches!(self.schedule, Schedule::Paced { share, .. } if share != Share::WHOLE);
         if !keeps_offset {
             batcher.has_collided = self.has_collided.clone();
         }
@@ -109,14 +106,14 @@ impl Pacer {
             committing: self.committing.clone(),
         };
         let (stop, interval_ns) = (self.stop.clone(), self.interval_ns);
-        let takes_turns = !self.commits_together
-            && ahead_ns > 0
-            && matches!(self.schedule, Schedule::Paced { share, .. } if share != Share::WHOLE);
-        let has_bursts = matches!(self.schedule, Schedule::Paced { arrival: Arrival::Burst, .. });
+        let takes_turns = !self.commits_together && ahead_ns > 0 && keeps_offset;
+        let mut is_sparse = false;
         wait_until(self.start_ns, &stop);
         let paced = match self.schedule {
             Schedule::Paced { rate, messages, arrival, seed, share } => {
-                self.paced(&mut cutter, Arrivals::new(rate, messages, arrival, seed, share))
+                let mut arrivals = Arrivals::new(rate, messages, arrival, seed, share);
+                is_sparse = arrivals.spread_over(interval_ns, ahead_ns);
+                self.paced(&mut cutter, arrivals)
             }
             Schedule::Flood { messages } => self.flood(&mut cutter, messages, u64::MAX),
             Schedule::FloodFor(seconds) => {
@@ -125,15 +122,13 @@ impl Pacer {
             }
         };
         // The last messages don't wait for the end of their commit interval, unless they would take another producer's turn:
-        // a consumer that polls once a turn would find that producer's commit late. The last burst waits like the others.
-        if (takes_turns || has_bursts)
+        // a consumer that polls once a turn would find that producer's commit late. The last messages of a sparse schedule
+        // wait too, since they are a large part of the figures.
+        if (takes_turns || is_sparse)
             && paced.is_through
             && paced.elapsed_ns > interval_ns
             && !cutter.batcher.batch.is_empty()
         {
-            if has_bursts {
-                cutter.batcher.cadence.start_interval(s3mq_clock::monotonic_ns());
-            }
             wait_until(cutter.batcher.cadence.boundary_ns(), &stop);
         }
         cutter.cut_last(&stop);
@@ -176,7 +171,7 @@ impl Pacer {
             if gone || cutter.cut_if_due(now_ns).is_err() {
                 break;
             }
-            if cutter.held_up_ns == held_up_ns {
+            if cutter.held_up_ns == held_up_ns && !arrivals.is_over() {
                 let next_due_ns = self.start_ns + arrivals.next.us as u64 * 1_000;
                 let tick_ns = now_ns + TICK_NS.min(self.interval_ns);
                 let wake_ns = cutter.next_cut_ns().min(next_due_ns.max(tick_ns));
@@ -237,7 +232,7 @@ mod tests {
     use super::*;
     use crate::model::units::Rate;
     use crate::model::workload::MAX_BATCH_BYTES;
-    use crate::model::workload::{Padding, Payload, STAMP_BYTES};
+    use crate::model::workload::{Arrival, Padding, Payload, STAMP_BYTES};
 
     fn paced(rate: Rate, messages: u64) -> Schedule {
         Schedule::Paced { rate, messages, arrival: Arrival::Uniform, seed: 0, share: Share::WHOLE }
@@ -317,11 +312,9 @@ mod tests {
 
     #[s3mq_testkit::test]
     async fn a_lost_race_moves_only_intervals_without_a_chosen_offset() {
-        for (arrival, share, moves) in [
-            (Arrival::Uniform, "1/1", true),
-            (Arrival::Uniform, "1/2", false),
-            (Arrival::Burst, "1/1", false),
-        ] {
+        for (arrival, share, moves) in
+            [(Arrival::Uniform, "1/1", true), (Arrival::Uniform, "1/2", false), (Arrival::Burst, "1/1", true)]
+        {
             let (sender, _batches) = mpsc::channel(1);
             let (rate, share) = ("1000".parse().unwrap(), share.parse().unwrap());
             let (pacer, _stop) =
