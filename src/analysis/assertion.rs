@@ -167,6 +167,9 @@ impl Assertion {
         self.applies_to(Some(step.rate))
             && match self.wanted {
                 Condition::Sustained => step.tentative,
+                Condition::Limit { figure: Figure::Cost, .. } => {
+                    step.tentative && step.verdict.outcome == Outcome::Degrading
+                }
                 Condition::Limit { .. } => {
                     has_bounds && self.is_surely_met(&step.confidence_intervals, margin).is_none()
                 }
@@ -252,6 +255,9 @@ impl Assertion {
         };
         if let Some(gap) = figure.gap(step) {
             return Some(format!("{gap}, so the figure covers only a part of the messages"));
+        }
+        if figure == Figure::Cost && step.verdict.outcome == Outcome::Degrading {
+            return Some("the rate isn't sustained, and a store that falls behind seems cheaper".to_owned());
         }
         let value = match figure.value(step) {
             Ok(value) => value,

@@ -72,7 +72,8 @@ impl RunContext {
 
     /// Whether a rate costs more than the objective allows.
     pub(super) fn is_too_expensive(&self, step: &StepReport) -> bool {
-        self.objective.iter().any(|one| one.max_usd().is_some() && one.failure(step).is_some())
+        step.verdict.outcome == Outcome::Sustained
+            && self.objective.iter().any(|one| one.max_usd().is_some() && one.failure(step).is_some())
     }
 
     /// What a rate has to meet besides being sustained.

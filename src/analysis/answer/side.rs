@@ -159,7 +159,7 @@ fn early_commit(step: &StepReport, context: &RunContext) -> Option<&'static str>
 /// What may have limited a rate, other than the store or the cluster.
 fn limits(step: &StepReport, context: &RunContext) -> impl Iterator<Item = Caveat> {
     // A busy machine can't be the reason for a high bill.
-    let is_too_expensive = step.verdict.outcome == Outcome::Sustained && context.is_too_expensive(step);
+    let is_too_expensive = context.is_too_expensive(step);
     let load = step.machine_load.filter(|load| load.is_overloaded_by_others() && !context.is_met(step));
     let load = load.filter(|_| !is_too_expensive);
     let has_server = !step.has_store() || context.store.is_on_loopback;

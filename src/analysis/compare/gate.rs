@@ -37,6 +37,11 @@ impl Comparison {
                     .push(format!("rate {rate} was not run in {missing} of {} new runs", after.len()));
                 continue;
             }
+            // Chance can do this only at the store's limit, so the number of other rates doesn't matter.
+            let [was, is] = sides.each_ref().map(|runs| runs.iter().copied().filter(is_sustained).count());
+            if is == 0 && 4 * was > 3 * sides[0].len() {
+                self.failures.push(format!("rate {rate} is no longer sustained in any run"));
+            }
             if limits.iter().any(|limit| limit.figure == Figure::Achieved)
                 && !sides[1].iter().all(is_sustained)
             {

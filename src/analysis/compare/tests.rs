@@ -94,8 +94,9 @@ fn one_very_slow_run_hides_nothing_however_many_rates_there_are() {
 
 #[test]
 fn a_store_that_falls_behind_passes_no_limit_of_the_cost_and_that_of_achieved_with_a_warning() {
-    let [before, after] = [Outcome::Sustained, Outcome::Degrading].map(|outcome| five(1, 1.0, outcome));
+    let [before, mut after] = [Outcome::Sustained, Outcome::Degrading].map(|outcome| five(1, 1.0, outcome));
     assert!(fails(&before, &after, "cost>10%"));
+    after.runs[0][0].result.verdict.outcome = Outcome::Sustained;
     let comparison = compared(&before, &after, "achieved>10%");
     assert!(comparison.failures.is_empty() && comparison.notes.concat().contains("counts what was sent"));
 }
@@ -227,4 +228,19 @@ fn runs_are_compared_by_the_costs_that_all_of_them_have() {
         assert_eq!([&row.before, &row.after], costs);
         assert_eq!(comparison.notes.concat().contains("older results lack"), before.is_none());
     }
+}
+
+#[test]
+fn a_rate_that_is_no_longer_sustained_fails_among_any_number_of_others() {
+    let (before, mut after) = (five(15, 1.0, Outcome::Sustained), five(15, 1.0, Outcome::Sustained));
+    after.runs.iter_mut().for_each(|run| run[14].result.verdict.outcome = Outcome::Degrading);
+    assert!(fails(&before, &after, "p99>10%") && !fails(&after, &after, "p99>10%"));
+}
+
+#[test]
+fn a_store_that_fell_behind_passes_no_limit_on_its_cost() {
+    let (limit, mut steps) = (["cost<1000".parse().unwrap()], [USUAL.result.clone()]);
+    assert!(failed(&limit, &steps).is_empty());
+    steps[0].verdict.outcome = Outcome::Degrading;
+    assert_eq!(failed(&limit, &steps).len(), 1);
 }
