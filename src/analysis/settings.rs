@@ -10,8 +10,9 @@ use serde_json::Value;
 
 use crate::model::config::{MAX_UNTIL_DECIDED, defaults};
 use crate::model::kafka::STICKY_MS;
-use crate::model::result::RunInfo;
+use crate::model::result::{Deadlines, RunInfo};
 use crate::model::store::comparable_header;
+use crate::model::units::Seconds;
 
 /// What an older result doesn't record. It has placeholders there, which are neither shown nor compared.
 #[derive(Clone, Debug, Default)]
@@ -71,6 +72,8 @@ impl Settings {
     /// Leaves out the settings that may differ between the rates of a sweep, even of a resumed sweep.
     pub(super) fn retain_sweep_wide(&mut self) {
         self.clear_build_details();
+        // An error may advise a longer timeout for the rates that are left.
+        self.info.deadlines = Deadlines { requests: defaults(), drain_timeout_seconds: Seconds::MAX };
         // The measured time follows from other settings, which the user knows better.
         self.info.run.measured_seconds = 0.0;
         self.server = None;

@@ -102,8 +102,8 @@ pub(super) fn refuse_lossy(step: &StepReport) -> Result<(), Failure> {
     Err(Failure { exit: Exit::Lossy, message })
 }
 
-/// Continues the latest sweep, if that has finished one of the configuration's rates. Removes the finished rates from the
-/// configuration, and returns all results of that sweep, since its report has them all.
+/// Continues the latest sweep. Removes the finished rates from the configuration, and returns all results of that sweep,
+/// since its report has them all.
 pub(super) fn resume(config: &mut Config, session: &Session) -> Result<Vec<StepReport>, Failure> {
     let directory = &config.output.output_dir;
     if rates_in(directory).is_empty()
@@ -113,14 +113,15 @@ pub(super) fn resume(config: &mut Config, session: &Session) -> Result<Vec<StepR
     }
     let (mut finished, _) = RateResult::read_directory(directory, session.upgrade).map_err(Failure::usage)?;
     let is_asked_for = |result: &RateResult| config.rates.contains(&result.result.rate);
-    if !finished.iter().any(is_asked_for) {
-        finished.clear();
-    }
     if let Some(setting) = finished.iter().find_map(|result| result.differs_from(&config.info)) {
-        return Err(Failure::usage(format!(
-            "--resume: {} was made with another `{setting}`; give the same options, or another --output-dir",
-            directory.display()
-        )));
+        let difference = format!("--resume: {} was made with another `{setting}`", directory.display());
+        if finished.iter().any(is_asked_for) {
+            return Err(Failure::usage(format!(
+                "{difference}; give the same options, or another --output-dir"
+            )));
+        }
+        console::warn(&format!("{difference}, so this is a new sweep without those rates"));
+        finished.clear();
     }
     if let Some(first) = finished.first() {
         config.info.begun.clone_from(&first.run.begun);

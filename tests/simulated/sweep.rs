@@ -20,3 +20,14 @@ fn a_bench_sends_the_records_of_a_file() {
     finished.check(result["consumer"]["unreadable"] == 0, "messages without a due time");
     snapshot!([lines_with(&finished.said(), "of orders")]);
 }
+
+#[test]
+fn resuming_the_rest_with_a_longer_timeout_judges_the_whole_sweep() {
+    let bench = |options| {
+        s3mq(&format!("bench --s3-backend embedded --quiet --duration 1s --assert achieved>150 {options}"))
+    };
+    let first = bench("--rate 100").run();
+    let rest = bench("--rate 300 --resume --stall-timeout-seconds 600").in_directory_of(first.exits(4)).run();
+    let rows = rest.exits(4).rows("summary.csv");
+    assert_eq!(Vec::from_iter(rows.iter().map(|row| &row["rate"])), ["100", "300"]);
+}
