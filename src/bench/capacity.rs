@@ -4,7 +4,7 @@ use std::path::Path;
 
 use tokio::time::Instant;
 
-use super::duration::check;
+use super::duration::{check, flag, needed};
 use super::earlier::{check_sweep, refuse_foreign};
 use super::runs::refuse_lossy;
 use super::{BenchError, Config, PreviousResults, Session};
@@ -14,6 +14,7 @@ use crate::model::config::RunArgs;
 use crate::model::result::{StepReport, TransportKind};
 use crate::model::units::{Rate, Seconds};
 use crate::output::PartialFile;
+use crate::output::console::warn;
 
 /// A run that confirms a rate is this many times as long as the others.
 const CONFIRMATION: f64 = 3.0;
@@ -94,6 +95,13 @@ impl Capacity {
         found.ok_or(Failure { exit: Exit::AssertionFailed, message })
     }
 
+    /// Advises longer runs, and enough time for as many of them.
+    fn options_for(&self, length: Seconds) -> String {
+        let seconds =
+            (self.max_time.as_f64() * length.as_f64() / self.short.as_f64()).min(Seconds::MAX.as_f64());
+        format!("; give {} --max-seconds {seconds:.0}", flag(length))
+    }
+
     async fn search(
         &self,
         session: &mut Session,
@@ -104,9 +112,22 @@ impl Capacity {
         let until = Instant::now() + self.max_time.as_duration();
         while let Some(probe) = search.next() {
             let length = if probe.is_long { self.long } else { self.short };
-            let has_too_few_messages =
-                check("", objective, &[probe.rate], &session.config().info.run).is_err();
-            if has_too_few_messages || Instant::now() + length.as_duration() > until {
+            let (run, rate) = (&session.config().info.run, probe.rate.grouped());
+            if check("", objective, &[probe.rate], run).is_err() {
+                let advice = needed(objective, &[probe.rate], run)
+                    .map(|length| self.options_for(length))
+                    .unwrap_or_default();
+                warn(&format!(
+                    "the search stops, since a run at {rate} messages/s would have too few messages{advice}"
+                ));
+                break;
+            }
+            if Instant::now() + length.as_duration() > until {
+                if Search::replay(&attempts).is_none() {
+                    warn(&format!(
+                        "the search stops before {rate} messages/s, since its time is up; raise --max-seconds"
+                    ));
+                }
                 break;
             }
             let config = Config {

@@ -176,3 +176,12 @@ fn decisions_follow_from_their_files() {
     let best = tune.exits(0).stdout.split_whitespace().skip_while(|word| *word != "--commit-interval").nth(1);
     recompute(&tune, &format!("tune tune-results {} 60000", best.unwrap().trim_end_matches("ms")));
 }
+
+#[test]
+fn a_search_says_why_it_tries_no_lower_rate() {
+    let search =
+        s3mq("capacity --s3-backend embedded --quiet --slo p99<1s --duration 2s --commit-interval 200ms")
+            .delaying("method = 'GET'\nkey = '*.parquet'\ndelay_ms = 1_500")
+            .run();
+    snapshot!([search.exits(4).errors()]);
+}
