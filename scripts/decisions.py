@@ -106,11 +106,11 @@ def floor_ms(document: dict, percentile: float) -> float | None:
     if trips_us is None:
         return None
     if run["autocommit_duration_ms"] == "auto":
-        return trips_us / 1e3
+        return trips_us / 2e3
     if run["arrival"] == "burst" or producer["committed"] < 10 * producer["files"]:
         return None
     between_ms = 1e3 * producer["sending_seconds"] * run["producers"] / max(producer["files"] - run["producers"], 1)
-    return percentile / 100 * min(between_ms, run["autocommit_duration_ms"]) + trips_us / 1e3
+    return percentile / 100 * min(between_ms, run["autocommit_duration_ms"]) + trips_us / 2e3
 
 
 def end_ms(document, percentile, end):

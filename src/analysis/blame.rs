@@ -7,9 +7,10 @@ use crate::measure::{Stage, StageSummary};
 use crate::model::result::StepReport;
 
 use super::figure::latency;
-use super::floor::waiting_us;
+use super::floor::{overlapped_us, waiting_us};
 
-/// A mean or a p99 is far above its floor at this multiple of it, and by at least this many microseconds.
+/// A mean or a p99 is far above its floor at this multiple of what an idle store takes without overlapping requests,
+/// and by at least this many microseconds.
 const FAR: f64 = 2.0;
 const MIN_EXCESS_US: f64 = 20_000.0;
 
@@ -42,12 +43,13 @@ pub(super) fn blame(step: &StepReport, interval_us: f64, may_shorten: bool) -> V
         return (held > 0.5).then_some(Blame::HeldOpen(held)).into_iter().chain(interval).collect();
     };
     let above = |figure, us: f64, of_interval_us: f64, of_stage: fn(&StageSummary) -> f64| {
-        let floor_us = of_interval_us + trips_us as f64;
+        let (floor_us, idle_us) =
+            (of_interval_us + overlapped_us(trips_us), of_interval_us + trips_us as f64);
         let own_us = |row: &StageSummary| {
             of_stage(row) - if row.stage == Stage::Sealed { of_interval_us } else { 0.0 }
         };
         let longest = stages.iter().max_by(|a, b| own_us(a).total_cmp(&own_us(b)))?;
-        (us > FAR * floor_us && us > floor_us + MIN_EXCESS_US).then(|| Blame::Stage {
+        (us > FAR * idle_us && us > idle_us + MIN_EXCESS_US).then(|| Blame::Stage {
             figure,
             floor_us,
             stage: longest.stage,
@@ -140,7 +142,7 @@ mod tests {
     fn the_stage_that_is_far_above_the_floor_is_named() {
         let slow = said(100.0, &[(50, 120, 9_000)]);
         assert!(
-            slow.contains("the mean is") && slow.contains("floor of 56") && slow.contains("`discovered`"),
+            slow.contains("the mean is") && slow.contains("floor of 53") && slow.contains("`discovered`"),
             "{slow}"
         );
         let tail = said(100.0, &[(50, 5, 9_000), (50, 400, 300)]);

@@ -12,6 +12,12 @@ pub(super) fn waiting_us(step: &StepReport, interval_us: f64) -> Option<f64> {
     Some(sealed.mean_us.min(if was_held_open { interval_us / 2.0 } else { interval_us }))
 }
 
+/// The least that a message's four requests take together. They overlap: a consumer may fetch the data file during the
+/// commit, and its GET may reach the store just as the log entry does.
+pub(super) fn overlapped_us(round_trips_us: u64) -> f64 {
+    round_trips_us as f64 / 2.0
+}
+
 impl RunContext {
     /// The time between two data files of a producer, in seconds: the commit interval, or less if files were full earlier.
     pub(crate) fn file_interval_seconds(&self, step: &StepReport) -> f64 {
@@ -25,7 +31,7 @@ impl RunContext {
     /// About the lowest value of a percentile that the commit interval and the store's round trips allow, in seconds.
     /// `None` if the round trips weren't measured, or messages aren't spread over the interval.
     pub(crate) fn floor_seconds(&self, step: &StepReport, percentile: f64) -> Option<f64> {
-        let trips = step.round_trips_us? as f64 / 1e6;
+        let trips = overlapped_us(step.round_trips_us?) / 1e6;
         if self.interval_ms.is_none() {
             return Some(trips);
         }
@@ -35,6 +41,9 @@ impl RunContext {
 
     /// The floor of the mean latency, in microseconds.
     pub(crate) fn mean_floor_us(&self, step: &StepReport) -> Option<f64> {
-        Some(waiting_us(step, self.interval_ms.unwrap_or(0) as f64 * 1e3)? + step.round_trips_us? as f64)
+        Some(
+            waiting_us(step, self.interval_ms.unwrap_or(0) as f64 * 1e3)?
+                + overlapped_us(step.round_trips_us?),
+        )
     }
 }

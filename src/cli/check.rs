@@ -104,8 +104,9 @@ async fn check_store(args: Args) -> Result<Exit, Failure> {
 fn findings(trips: &[RoundTrip], why_no_notifications: Option<String>) -> Option<Vec<String>> {
     let us = |trip: Trip, percentile| Some(trip.among(trips)?.percentile_us(percentile));
     let floor_ms = floor::floor_us(trips)? as f64 / 1e3;
-    let floor =
-        format!("floor: a message waits for its commit, then {floor_ms:.2} ms for two PUTs and two GETs");
+    let floor = format!(
+        "floor: a message waits for its commit, then {floor_ms:.2} ms for two PUTs and two GETs, or half if they overlap"
+    );
     // Not every GET meets the lock, so the median may hide it.
     let in_turn_us = us(Trip::ConditionalPut, 90.0)? + us(Trip::Get, 90.0)?;
     let lock = match us(Trip::GetDuringPut, 90.0)? > 2 * in_turn_us + 5_000 {

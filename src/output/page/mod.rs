@@ -109,7 +109,7 @@ fn method() -> Markup {
                 li { "The latencies leave out messages that were due during the warm-up, or after the last whole commit interval." }
                 li { "Percentiles are nearest-rank, accurate to 0.1 %. A percentile with fewer than ten messages beyond it is unreliable, so it is left out or marked ~, except in the charts over time. The mark also appears if the run had too few commits to give the percentile an upper bound." }
                 li { "Bands, and ranges labelled “95 % sure”, are 95 % confidence intervals. They show where the value of a much longer run would probably lie, judging by how much the sections of this run differ." }
-                li { "The floor is roughly the lowest latency possible. It is the wait for the next commit plus the store's round trips, which were measured before the run." }
+                li { "The floor is roughly the lowest latency possible. It is the wait for the next commit plus half of a message's four round trips to the store, which were measured before the run." }
                 li { "Costs use list prices, and the average rate if one was given. Requests were counted without the run's start and end, while storage and the requests of retention are calculated. Replication and transfer out of the region are not included. " (NO_NAT) }
                 li { "Producers and consumers ran on one machine, unless latencies have a ±. That margin is the largest possible error from the clocks of different hosts." }
             }

@@ -21,7 +21,7 @@ pub(super) fn stages(sweeps: &[Sweep]) -> Markup {
         h2 { "Where the time goes" }
         p { "A message passes these stages from left to right. Each cell is the mean time in milliseconds, and its bar shows \
              the stage's share of the latency. The floor is roughly the lowest mean latency possible: the wait for the next \
-             commit, plus two PUTs and two GETs on the idle store." }
+             commit, plus half the time of two PUTs and two GETs on the idle store, since these requests can overlap." }
         div.scroll tabindex="0" role="region" aria-label="Stages, mean ms" {
             table.shares {
                 thead { tr { th scope="col" { "rate/s" } th scope="col" { "mean" } th scope="col" { "floor" }
