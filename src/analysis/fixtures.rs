@@ -30,6 +30,7 @@ pub(crate) fn nothing_measured() -> StepReport {
         tentative: false,
         confidence_intervals: Vec::new(),
         round_trips_us: None,
+        bandwidth_limit: None,
         first_due_us: None,
         unsent: 1,
         timeline_start_us: None,

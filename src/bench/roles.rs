@@ -11,6 +11,7 @@ use super::deadlines::IdleTimeout;
 use super::problem::{Problem, ended_early};
 use crate::launch::{Worker, WorkerEvent};
 use crate::measure::{Commit, Lateness};
+use crate::model::bandwidth::{BandwidthLimit, Direction, Transfers};
 use crate::model::bill::{Loads, RoleLoads};
 use crate::model::config::RunArgs;
 use crate::model::events::{Consumed, Ended, Produced};
@@ -18,6 +19,7 @@ use crate::model::groups::{Assignment, received_by_all};
 use crate::model::lease::{LeaseLoss, LostLease};
 use crate::model::result::Process;
 use crate::model::role::{Kind, Role, ready_timeout};
+use crate::model::units::Rate;
 use crate::model::workload::Arrival;
 use crate::roles::Timeout;
 
@@ -54,6 +56,7 @@ pub(super) struct RoleProcess {
     /// How late a consumer's commits have come.
     pub(super) commits: Vec<Commit>,
     pub(super) loads: Option<Box<RoleLoads>>,
+    pub(super) transfers: Transfers,
     pub(super) account: Option<FinalReport>,
 }
 
@@ -76,6 +79,7 @@ impl RoleProcess {
             lost_lease: None,
             commits: Vec::new(),
             loads: None,
+            transfers: Transfers::default(),
             account: None,
         }
     }
@@ -178,6 +182,22 @@ impl Roles {
         });
         let seconds = sending_seconds.fold(0.0, f64::max);
         self.0.iter().map(|process| Some(process.loads.as_ref()?.per_second(seconds))).sum()
+    }
+
+    /// The transfers that were too slow for `rate`, if any were.
+    pub(super) fn bandwidth_limit(&self, rate: Rate) -> Option<BandwidthLimit> {
+        let [up, down] = [Kind::Producer, Kind::Consumer]
+            .map(|kind| Vec::from_iter(self.with_kind(kind).map(|one| one.transfers)));
+        let sent = self.0.iter().filter_map(|process| match &process.account {
+            Some(FinalReport::Produced(produced)) => Some(produced.summary.committed),
+            _ => None,
+        });
+        let seconds = sent.sum::<u64>() as f64 / rate.per_second();
+        BandwidthLimit::find(Direction::Uploads, &up, seconds).or(BandwidthLimit::find(
+            Direction::Downloads,
+            &down,
+            seconds,
+        ))
     }
 
     /// Asks the running processes of a kind to end.

@@ -81,7 +81,11 @@ pub(super) fn pass_on(event: Present, mut report: impl FnMut(Event)) {
         Present::Subscription(summary) => Event::Subscription(summary),
         Present::Produced(produced) => Event::Produced(produced),
         Present::Consumed(consumed) => Event::Consumed(consumed),
-        Present::LostLease { .. } | Present::Limited(_) | Present::Loads(_) | Present::Lateness { .. } => {
+        Present::LostLease { .. }
+        | Present::Limited(_)
+        | Present::Loads(_)
+        | Present::Transfers(_)
+        | Present::Lateness { .. } => {
             return;
         }
         Present::Failed { error, exit_code, requests } => Event::Failed { error, exit_code, requests },

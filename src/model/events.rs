@@ -9,6 +9,7 @@ use tokio::time::Interval;
 
 pub use crate::measure::LatencySummary;
 use crate::measure::{ChosenPercentile, Commit, Integrity, Latencies, Sample, StageSummary};
+use crate::model::bandwidth::Transfers;
 use crate::model::bill::RoleLoads;
 use crate::model::cost::Load;
 use crate::model::kafka::KafkaLimits;
@@ -65,6 +66,8 @@ pub(crate) enum Event {
     Limited(KafkaLimits),
     /// The role's requests by what they are for. Its final report follows.
     Loads(Box<RoleLoads>),
+    /// A producer's large uploads, or a consumer's large downloads. Its final report follows.
+    Transfers(Transfers),
     /// A producer has finished.
     Produced(Box<Produced>),
     /// A consumer has finished.

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
 use crate::measure::{Bounds, LatencySummary};
+use crate::model::bandwidth::BandwidthLimit;
 use crate::model::bill::{Bill, Loads};
 use crate::model::config::{CommitInterval, DeadlineArgs, MessageArgs, PollArgs, PollPolicy, RunArgs};
 use crate::model::cost::{Cost, KafkaPrices, Prices};
@@ -339,6 +340,9 @@ pub(crate) struct StepReport {
     pub(crate) fleet: Option<FleetReport>,
     /// The verdict on this rate.
     pub(crate) verdict: Verdict,
+    /// The transfers that were too slow, if they are why the rate isn't sustained.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) bandwidth_limit: Option<BandwidthLimit>,
     /// Whether the run was too short to tell `sustained` from `degrading`.
     #[serde(default)]
     pub(crate) tentative: bool,

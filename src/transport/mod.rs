@@ -15,6 +15,7 @@ use async_trait::async_trait;
 use tokio_util::sync::CancellationToken;
 
 use crate::exit::Failure;
+use crate::model::bandwidth::Transfers;
 use crate::model::bill::RoleLoads;
 use crate::model::config::{ConsumerArgs, ProducerArgs, RunArgs};
 use crate::model::cost::Load;
@@ -135,4 +136,6 @@ pub(crate) struct Traffic {
     pub(crate) steady_load: Option<Load>,
     /// The role's load on the store; `None` without a store.
     pub(crate) loads: Option<Box<RoleLoads>>,
+    /// `None` if the role had no large transfers.
+    pub(crate) transfers: Option<Transfers>,
 }

@@ -50,3 +50,14 @@ fn a_bench_says_how_commits_are_found() {
         without_figures(&lines_with(&bench.exits(0).said(), "notification"))
     }));
 }
+
+#[test]
+fn a_client_far_from_its_store_is_told_so() {
+    let operations = ["get", "get-absent", "head", "put", "put-conditional", "list", "delete"];
+    let times = operations.map(|name| format!("[operations.{name}]\np50_ms = 200\np99_ms = 201\n"));
+    let (_directory, file) = model_file(|_| format!("name = 'far'\n{}", times.concat()));
+    let bench = s3mq("bench --s3-backend embedded --rate 100 --duration 5s --slo mean<700ms --store-model")
+        .arg(file)
+        .run();
+    snapshot!([lines_with(&bench.exits(4).said(), "round trip")]);
+}

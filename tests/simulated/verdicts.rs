@@ -7,12 +7,13 @@ use crate::support::harness::s3mq;
 #[test]
 #[ignore = "slow"]
 fn a_store_that_takes_less_than_is_sent_makes_a_rate_degrade() {
-    // A hundred megabytes a second are due; four files of 8 MiB at a time, two seconds each, are 17.
+    // A hundred megabytes a second are due; four files of 8 MiB at a time, two seconds each, are 17 at most.
+    // Small PUTs are as slow, so the bandwidth is not to blame.
     let bench = s3mq(
         "bench --s3-backend embedded --range-start 100 --range-end 100 --range-step 1 --seconds-to-stream 5 \
          --autocommit-duration-ms 100 --message-size 1000000 --warmup-seconds 0 --quiet",
     )
-    .delaying("method = 'PUT'\nkey = '*.parquet'\ndelay_ms = 2_000")
+    .delaying("method = 'PUT'\nkey = '*/100/*'\ndelay_ms = 2_000")
     .run();
     bench.exits(0);
     let verdict = verdict_of(&bench, "100");

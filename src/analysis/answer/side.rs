@@ -3,6 +3,7 @@
 use super::findings::{Caveat, Findings};
 use crate::analysis::blame::{Blame, blame};
 use crate::analysis::doubt::has_rough_cost;
+use crate::analysis::figure::latency;
 use crate::analysis::notes::obstacles;
 use crate::analysis::{Decision, RunContext, machine_limits, unmet};
 use crate::model::result::{Outcome, StepReport};
@@ -112,6 +113,7 @@ impl<'a> Side<'a> {
                 .chain(failed)
                 .all(|step| step.verdict.outcome == Outcome::Sustained && !context.is_too_expensive(step));
         let is_overloaded = step.machine_load.is_some_and(|load| load.is_overloaded_by_others());
+        if is_met { &mut found.details } else { &mut found.delays }.about(&self.name, distance(step));
         for blame in blame(step, context.interval_ms.unwrap_or(0) as f64 * 1e3, may_shorten) {
             // The commit interval takes its time on any machine.
             let is_minor = is_met || (is_overloaded && !matches!(blame, Blame::Interval(_)));
@@ -156,12 +158,23 @@ fn early_commit(step: &StepReport, context: &RunContext) -> Option<&'static str>
         .then_some("a run shorter than its commit interval understates latency")
 }
 
+/// Says so if the idle store answered far slower than S3 does within its region, which is about 30 ms.
+fn distance(step: &StepReport) -> Option<String> {
+    const FAR_SECONDS: f64 = 0.07;
+    let seconds = step.round_trips_us? as f64 / 4e6;
+    (seconds > FAR_SECONDS).then(|| {
+        format!(
+            "a round trip to the idle store takes {}; if the store is far away, run the bench in its region",
+            latency(seconds)
+        )
+    })
+}
+
 /// What may have limited a rate, other than the store or the cluster.
 fn limits(step: &StepReport, context: &RunContext) -> impl Iterator<Item = Caveat> {
     // A busy machine can't be the reason for a high bill.
     let is_too_expensive = context.is_too_expensive(step);
-    let load = step.machine_load.filter(|load| load.is_overloaded_by_others() && !context.is_met(step));
-    let load = load.filter(|_| !is_too_expensive);
+    let load = step.machine_load.filter(|load| load.is_overloaded_by_others() && !is_too_expensive);
     let has_server = !step.has_store() || context.store.is_on_loopback;
     let busy = load.map(|load| Caveat::BusyMachine { percent: 100.0 * load.others_share, has_server });
     let sign =
@@ -178,7 +191,7 @@ fn limits(step: &StepReport, context: &RunContext) -> impl Iterator<Item = Cavea
 fn failure_reason(step: &StepReport, context: &RunContext) -> String {
     match step.verdict.outcome {
         Outcome::Sustained => unmet(&context.objective, step).unwrap_or_default(),
-        Outcome::Collapsed => {
+        Outcome::Collapsed if step.bandwidth_limit.is_none() && step.lost_leases.is_empty() => {
             let missing = step.to_receive().saturating_sub(step.consumer.received);
             format!("{} messages did not arrive within --drain-timeout-seconds", grouped(missing))
         }

@@ -9,8 +9,11 @@ use crate::bench::growth::growth;
 use crate::bench::verdict::{Evidence, verdict};
 use crate::bench::whole;
 use crate::measure::CONFIDENCE;
+use crate::measure::Stage;
+use crate::model::bandwidth::Direction;
 use crate::model::cost::Cost;
 use crate::model::events::CheckpointOutcome;
+use crate::model::events::{ConsumerSummary, ProducerSummary};
 use crate::model::fleet::FleetReport;
 use crate::model::result::{Outcome, RssGrowth, StepReport};
 use s3mq_clock::Anchor;
@@ -28,6 +31,7 @@ impl Step<'_> {
             roles, timeline, marks, retention, kafka_limits, longest_pause, is_interrupted, ..
         } = state;
         let (lost_leases, loads) = (roles.lost_leases(), roles.loads());
+        let bandwidth_limit = roles.bandwidth_limit(rate);
         let (mut producers, mut consumers) = roles.accounts();
         let mut producer = whole::producer(&mut producers)?;
         producer.interrupted = is_interrupted;
@@ -38,7 +42,7 @@ impl Step<'_> {
         // Skipped checkpoints had no effect on the timeline.
         let begun = marks.iter().filter(|mark| mark.outcome != CheckpointOutcome::Skipped);
         let timeline = timeline.end(begun.map(|mark| anchor.since_us(mark.started_us)));
-        let (verdict, tentative) = verdict(&Evidence {
+        let (mut verdict, tentative) = verdict(&Evidence {
             rate,
             trend,
             commit_interval: run.commit.interval(),
@@ -52,6 +56,12 @@ impl Step<'_> {
             lost_leases: &lost_leases,
             timeline: &timeline.rows,
         });
+        let bandwidth_limit = bandwidth_limit
+            .filter(|_| matches!(verdict.outcome, Outcome::Degrading | Outcome::Collapsed))
+            .filter(|limit| {
+                limit.direction == Direction::Downloads || !are_all_puts_slow(&producer, &consumer)
+            });
+        verdict.reasons.splice(..0, bandwidth_limit.map(|limit| limit.to_string()));
         let grown = |rss_bytes| growth(&timeline.rows, interval_seconds, warmup_seconds, rss_bytes);
         let rss_growth = RssGrowth {
             producer: grown(|row| row.producer_rss_bytes),
@@ -68,6 +78,7 @@ impl Step<'_> {
             transport: info.transport(),
             fleet,
             verdict: kafka_limits.mark(verdict),
+            bandwidth_limit,
             tentative,
             confidence_intervals,
             kafka_limits,
@@ -95,4 +106,12 @@ impl Step<'_> {
         let (cost, bill) = (steady_cost(info, &step), Deployment::new(info).measured_bill(&step));
         Some((StepReport { cost, bill, ..step }, timeline))
     }
+}
+
+/// Whether storing a data file took about as long as a commit. Then the store's latency is the limit, and not its bandwidth.
+fn are_all_puts_slow(producer: &ProducerSummary, consumer: &ConsumerSummary) -> bool {
+    let stored = consumer.stages.iter().find(|row| row.stage == Stage::Stored);
+    stored
+        .zip(producer.commit_time.as_ref())
+        .is_some_and(|(stored, commit)| stored.p50_us < 2 * commit.p50_us)
 }

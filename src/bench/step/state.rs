@@ -116,6 +116,7 @@ impl StepState {
             }
             Event::Limited(limits) => self.kafka_limits = self.kafka_limits.and(limits),
             Event::Loads(loads) => process.loads = Some(loads),
+            Event::Transfers(transfers) => process.transfers = transfers,
             Event::Lateness { commits } => process.commits = commits,
             Event::Mark(mark) => self.marks.push(mark),
             Event::Maintained(round) => self.retention.push(round),

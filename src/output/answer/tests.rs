@@ -202,10 +202,10 @@ fn a_comparison_and_a_plan_have_a_short_answer() {
 }
 
 #[test]
-fn a_miss_on_an_overloaded_machine_says_so() {
+fn a_run_on_an_overloaded_machine_says_so() {
     let reference = reference();
     for (limit, is_overloaded, is_said) in
-        [("p99<50ms", true, true), ("p99<50ms", false, false), ("p99<1s", true, false)]
+        [("p99<50ms", true, true), ("p99<50ms", false, false), ("p99<1s", true, true)]
     {
         let sweep = changed(&reference.sweeps[0], "", |rate| {
             rate.run.objective = vec![limit.to_owned()];

@@ -219,6 +219,7 @@ async fn close<Batch: Delivery, Error: From<io::Error> + Send>(
     Event::limited(receiver.health().limits()).into_iter().for_each(|event| sink.report(event));
     let mut closed = receiver.close(ended).await?;
     closed.traffic.loads.take().into_iter().for_each(|loads| sink.report(Event::Loads(loads)));
+    closed.traffic.transfers.into_iter().for_each(|transfers| sink.report(Event::Transfers(transfers)));
     closed.ends.iter().for_each(|end| tally.end(end));
     tally.last_row(sink)?;
     tally.end_interval(sink)?;

@@ -195,6 +195,7 @@ pub(crate) async fn produce<S: Sender>(
         commits.waiting_for(sender.finish(), &mut tick, progress).await?;
     commits.take(acknowledged);
     traffic.loads.into_iter().map(Event::Loads).for_each(&mut commits.report);
+    traffic.transfers.into_iter().map(Event::Transfers).for_each(&mut commits.report);
     let requests = traffic.running_requests;
     let schedule = config.schedule.at_most(config.end.messages());
     let planned = match (schedule.messages(), schedule) {

@@ -12,7 +12,7 @@ use s3mq_queue::storage::{Prefix, RoundTrip, Store, Trip, advice_on_slow_gets};
 pub(crate) const BODY_BYTES: usize = 1024;
 /// How many round trips of each kind a bench measures, and how long it may take for all of them.
 const COUNT: usize = 9;
-const TIMEOUT: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(40);
 
 /// The medians of a PUT, a conditional PUT and two GETs together, in microseconds.
 pub(crate) fn floor_us(trips: &[RoundTrip]) -> Option<u64> {
@@ -33,11 +33,15 @@ fn median_us(trips: &[RoundTrip], trip: Trip) -> Option<u64> {
 
 /// Measures the latency floor before a bench; `None` if that fails or takes too long.
 pub(crate) async fn measure(store: &Store, prefix: &Prefix, stop: &CancellationToken) -> Option<u64> {
-    let stop = async { _ = tokio::time::timeout(TIMEOUT, stop.cancelled()).await };
+    let given_up = async { _ = tokio::time::timeout(TIMEOUT, stop.cancelled()).await };
     let trips = [Trip::Put, Trip::ConditionalPut, Trip::Get];
-    let trips = measure_round_trips(&trips, store, prefix, COUNT, BODY_BYTES, stop).await;
+    let trips = measure_round_trips(&trips, store, prefix, COUNT, BODY_BYTES, given_up).await;
     let trips =
-        trips.inspect_err(|error| tracing::warn!("the store's round trips are unknown: {error}")).ok()??;
+        trips.inspect_err(|error| tracing::warn!("the store's round trips are unknown: {error}")).ok()?;
+    if trips.is_none() && !stop.is_cancelled() {
+        warn("the store's round trips take too long to measure the floor; run the bench nearer to the store");
+    }
+    let trips = trips?;
     advice(&trips).inspect(|advice| warn(advice));
     floor_us(&trips)
 }

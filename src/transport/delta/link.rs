@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
+use crate::model::bandwidth::Transfers;
 use crate::model::bill::{Loads, RoleLoads};
 use crate::model::cost::Load;
 use crate::model::role::Kind;
@@ -46,7 +47,12 @@ impl Link {
             steady: steady.map(|steady| loads(role, steady)),
             running: loads(role, counters(&sent, &self.opening)),
         };
+        let [uploads, downloads] = store.transfers();
+        let (bytes, busy) = if role == Kind::Consumer { downloads } else { uploads };
+        // The time in which the store was down says nothing about its bandwidth.
+        let seconds = busy.saturating_sub(store.availability().unanswered()).as_secs_f64();
         Traffic {
+            transfers: (bytes > 0).then_some(Transfers { bytes, seconds }),
             clock: store.clock(),
             stalls: store.availability().stalls(self.threshold),
             running_requests: sent.all.since(&self.opening.all),

@@ -1,0 +1,50 @@
+//! Whether the bandwidth between the roles and the store is why a rate isn't sustained.
+
+use std::fmt;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// A role's large uploads or downloads.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Transfers {
+    pub(crate) bytes: u64,
+    /// The time in which at least one of them was under way.
+    pub(crate) seconds: f64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema, strum::Display)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub(crate) enum Direction {
+    Uploads,
+    Downloads,
+}
+
+/// Transfers that took longer than the schedule of their messages.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct BandwidthLimit {
+    /// Whether the producers' uploads or the consumers' downloads were too slow.
+    pub(crate) direction: Direction,
+    /// What all of them carried together.
+    pub(crate) bytes_per_second: f64,
+}
+
+impl BandwidthLimit {
+    /// The limit, if one of the roles was busy with its transfers for clearly more than `seconds`.
+    pub(crate) fn find(direction: Direction, roles: &[Transfers], seconds: f64) -> Option<Self> {
+        let busy_seconds = roles.iter().map(|role| role.seconds).fold(0.0, f64::max);
+        let bytes_per_second = roles.iter().map(|role| role.bytes).sum::<u64>() as f64 / busy_seconds;
+        (busy_seconds > 1.05 * seconds).then_some(Self { direction, bytes_per_second })
+    }
+}
+
+impl fmt::Display for BandwidthLimit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let speed = match self.bytes_per_second {
+            speed @ ..1e6 => format!("{:.0} kB/s", speed / 1e3),
+            speed => format!("{:.1} MB/s", speed / 1e6),
+        };
+        write!(f, "the {} reached a bandwidth of {speed}, which is too little for this rate", self.direction)
+    }
+}
