@@ -146,15 +146,18 @@ impl Cutter {
     /// Closes the last batch, and sends it in its turn like the others. Otherwise it would take bandwidth from the one
     /// before it, and a short run would show no steady trend.
     pub(super) fn cut_last(&mut self, stop: &CancellationToken) {
-        const RETRY_NS: u64 = 1_000_000;
         if self.batcher.batch.is_empty() {
             return;
         }
         let (earlier, batch) = (self.cut, self.take());
-        while self.waits_for(earlier) && !stop.is_cancelled() && !self.batches.is_closed() {
-            s3mq_clock::sleep_until_ns(s3mq_clock::monotonic_ns() + RETRY_NS);
-        }
-        let _ = s3mq_seam::block_on(self.batches.send(batch));
+        s3mq_seam::block_on(async {
+            tokio::select! {
+                _ = self.committing.wait_for(|batches| *batches >= earlier) => {}
+                () = stop.cancelled() => {}
+                () = self.batches.closed() => {}
+            }
+            let _ = self.batches.send(batch).await;
+        });
     }
 
     /// Closes the batch and sends it to the queue, waiting for room.

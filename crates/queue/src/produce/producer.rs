@@ -22,7 +22,7 @@ use uuid::Uuid;
 use super::checkpointer::{CheckpointHook, Checkpointer};
 use super::group_commit::{CommittedBy, GroupCommit, KnownTip};
 use super::notice::{Notice, notify};
-use super::upload::{Append, Naming, store_batch};
+use super::upload::{Append, Naming, UploadWindow, store_batch};
 use crate::data::batch::Batch;
 use crate::data::columns::OptionalColumn;
 use crate::data::parquet_file::DataFormat;
@@ -341,6 +341,7 @@ impl Pipeline {
         mut incoming: mpsc::Receiver<(u64, Batch)>,
     ) -> Result<Appended, CoreError> {
         let max_inflight = self.options.max_inflight_batches.max(1);
+        let mut window = UploadWindow::new(max_inflight);
         let mut idle = Some(commits);
         let mut commit: Option<Commit> = None;
         let mut committing: Vec<StoredFile> = Vec::new();
@@ -376,7 +377,8 @@ impl Pipeline {
                 has_looked = true;
                 commit = Some(catch_up(commits));
             }
-            let has_room = uploads.len() + stored.len() + committing.len() < max_inflight;
+            let has_room = uploads.len() + stored.len() + committing.len() < max_inflight
+                && window.admits(uploads.len());
             tokio::select! {
                 biased;
                 Some((mut commits, committed)) = OptionFuture::from(commit.as_mut()), if commit.is_some() => {
@@ -389,7 +391,9 @@ impl Pipeline {
                     }
                 }
                 Some(file) = uploads.next(), if !uploads.is_empty() => {
-                    stored.push(file?);
+                    let file = file?;
+                    window.stored(&file);
+                    stored.push(file);
                     // With group commit, any producer may commit the file from now on.
                     if self.announced_after.is_some() {
                         self.committing.send_modify(|batches| *batches += 1);
