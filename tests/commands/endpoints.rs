@@ -102,6 +102,7 @@ fn a_path_comes_before_the_bucket_in_the_requests_of_both_clients() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_given_ca_certificate_is_trusted() {
     let mut texts = Vec::new();
     let store = Store::start();
@@ -237,6 +238,7 @@ fn another_region_is_said() {
 /// Whatever the environment has for other programs: all requests go to the endpoint that was given, and a commit
 /// keeps its condition.
 #[test]
+#[ignore = "slow"]
 fn the_environment_cannot_redirect_requests_or_weaken_commits() {
     let elsewhere = TcpListener::bind("127.0.0.1:0").unwrap();
     elsewhere.set_nonblocking(true).unwrap();

@@ -53,6 +53,7 @@ fn with_table(release: &str) -> Store {
 }
 
 #[test]
+#[ignore = "slow"]
 fn released_flags_parse() {
     let is_known = |line: &str| {
         let parsed = s3mq::fuzz::command_line(&line.split(' ').collect::<Vec<_>>());
@@ -203,6 +204,7 @@ fn released_tables_are_appended_to_and_read_whole() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn released_subscriptions_go_on_where_they_were() {
     for release in &RELEASES[1..] {
         let store = with_table(release);

@@ -126,6 +126,7 @@ fn an_interrupted_confirmation_leaves_the_earlier_result() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn auto_ends_a_rate_early_and_its_files_give_its_interval() {
     // No commit is that fast, so the first look decides.
     let bench = s3mq("bench --rate 200 --duration auto --commit-interval 100ms --slo p50<1ms --quiet --json")

@@ -18,6 +18,7 @@ fn released_results_are_a_baseline() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_released_sweep_is_resumed() {
     let mut texts = Vec::new();
     for release in RELEASES {

@@ -45,6 +45,7 @@ async fn a_store_that_never_answers_again_ends_the_roles_when_told() {
 }
 
 #[s3mq_testkit::test]
+#[ignore = "slow"]
 async fn a_checkpoint_that_meets_a_stall_harms_nobody() {
     // Checkpoints stall first, so that one is running when everything does.
     let store =

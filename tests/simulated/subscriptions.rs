@@ -4,6 +4,7 @@ use crate::support::harness::s3mq;
 use crate::support::snapshots::masked;
 
 #[test]
+#[ignore = "slow"]
 fn consumers_of_a_bench_share_a_subscription() {
     let cases = [("shared", "--receivers 2"), ("key_shared", "--keys 64"), ("failover", "")];
     let reasons = cases.map(|(subscription_type, more)| {

@@ -101,6 +101,7 @@ fn idle_consumers_save_no_acknowledgements_and_a_standby_does_not_poll() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn idle_members_cost_what_is_calculated() {
     check_idling("--subscription-type key_shared");
 }

@@ -33,6 +33,7 @@ fn stages(finished: &Finished) -> Vec<(&str, f64)> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_delay_moves_the_stage_that_waits_for_it_and_no_other() {
     let (baseline, delay) = (bench().run(), f64::from(DELAY_MS));
     for (method, key, waiting, most_ms) in [

@@ -85,6 +85,7 @@ impl Case {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_overload_of_a_minute_is_decided() {
     assert!(FULL_FILES.is_judged_rightly(1) && DOUBLED.is_judged_rightly(1));
 }

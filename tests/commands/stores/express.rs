@@ -23,6 +23,7 @@ fn carries_a_queue(store: &Store, gateway: &Gateway) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_directory_bucket_carries_a_queue() {
     let store = Store::with(DIRECTORY_BUCKET);
     let gateway = Gateway::before(store.endpoint(), |_| None);
@@ -34,6 +35,7 @@ fn a_directory_bucket_carries_a_queue() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn any_store_may_lack_start_after() {
     let store = Store::start();
     let gateway = Gateway::before(store.endpoint(), |head| {

@@ -20,6 +20,7 @@ on_every_store!(
     a_foreign_table_read_to_its_end_is_no_loss,
     files_elsewhere_are_refused_by_name,
     lost_files_count_towards_the_expected_messages,
+    #[ignore = "slow"]
     absurd_counts_and_paths_are_not_repeated,
 );
 

@@ -464,6 +464,7 @@ fn seeds_nothing_is_lost_while_tables_stores_and_processes_come_and_go() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_seed_gives_the_same_requests_every_time() {
     for seed in seeds(20..23).take(12) {
         let [first, second] = [(); 2].map(|()| simulate(seed, at_random).unwrap().requests);

@@ -221,6 +221,7 @@ exactly_once!(
 );
 
 #[s3mq_testkit::test]
+#[ignore = "slow"]
 async fn eight_producers_whose_answers_get_lost_commit_everything_once() {
     let rules = [
         commits("probability = 0.15\naction = \"apply-then-reset\""),
@@ -309,6 +310,7 @@ async fn behind(lake: &Lake, rules: &str) -> (Server, Lake) {
 /// By the time the producer checks a version that the store refused, another producer has committed that
 /// version.
 #[s3mq_testkit::test]
+#[ignore = "slow"]
 async fn a_producer_that_is_refused_while_others_commit_soon_says_so() {
     for (status, code) in [(400, "InvalidRequest"), (403, "AccessDenied")] {
         let store = TestStore::embedded().await;

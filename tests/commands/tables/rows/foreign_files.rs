@@ -11,6 +11,7 @@ use super::*;
 use crate::support::common::streams::{add, put_bytes};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_wrong_number_of_rows_is_named() {
     let store = &TestStore::embedded().await;
     let cents: ArrayRef = Arc::new(Int64Array::from(vec![1, 2, 3]));

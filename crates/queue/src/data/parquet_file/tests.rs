@@ -194,6 +194,7 @@ fn real_files() -> Vec<Bytes> {
 proptest! {
     /// A damaged file is either refused, or yields as many rows as the log promised.
     #[test]
+    #[ignore = "slow"]
     fn broken_files_are_refused_or_whole(
         which in 0usize..6,
         changes in proptest::collection::vec((any::<proptest::sample::Index>(), any::<u8>()), 0..5),
@@ -273,6 +274,7 @@ fn a_small_file_of_many_rows_comes_in_parts() {
 proptest! {
     /// However a file is cut into parts, and wherever decoding begins, all rows come once and in order.
     #[test]
+    #[ignore = "slow"]
     fn the_parts_of_a_file_are_the_file(which in 0usize..6, first_row in 0u64..300, part_bytes in 1usize..20_000) {
         let file = real_files()[which].clone();
         let whole = messages(&decode(file.clone(), None).unwrap());

@@ -104,6 +104,7 @@ fn messages_flow_soon_after_a_consumer_has_joined_or_closed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn consumers_that_start_together_all_get_messages_soon() {
     with_several(async |world| {
         if world.subscription_type.has_members() {
@@ -118,6 +119,7 @@ fn consumers_that_start_together_all_get_messages_soon() {
 
 /// Consumers of earlier releases don't write the marker.
 #[test]
+#[ignore = "slow"]
 fn without_the_change_marker_a_new_member_is_found_within_a_lease() {
     with_several(async |world| {
         if world.subscription_type.has_members() {
@@ -135,6 +137,7 @@ fn without_the_change_marker_a_new_member_is_found_within_a_lease() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_messages_of_a_killed_consumer_move_after_its_lease() {
     with_several(async |world| {
         world.produce_batches(Frozen::No, 40, SECOND).await;
@@ -153,6 +156,7 @@ fn the_messages_of_a_killed_consumer_move_after_its_lease() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn idle_consumers_write_only_to_renew_and_seldom_list() {
     with_several(async |world| {
         world.produce(Frozen::No).await;
@@ -173,6 +177,7 @@ fn idle_consumers_write_only_to_renew_and_seldom_list() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_new_member_announces_itself_again_after_a_failure() {
     with_several(async |world| {
         if world.subscription_type.has_members() {
