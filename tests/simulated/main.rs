@@ -20,6 +20,7 @@ mod credentials;
 mod decide;
 mod faults;
 mod fleet;
+mod generated;
 mod interruption;
 mod log_age;
 mod maintain;

@@ -78,7 +78,8 @@ impl Running {
 
     /// Waits for the command to end.
     pub(crate) async fn finish(mut self) -> Finished {
-        let has_ended = timeout(DEADLINE, self.child.wait()).await.is_ok();
+        // A minute of ten times what a line carries takes ten minutes to upload.
+        let has_ended = timeout(3 * DEADLINE, self.child.wait()).await.is_ok();
         let finished = self.collect().await;
         finished.check(has_ended, "it did not end and was killed");
         finished
