@@ -49,8 +49,7 @@ impl From<(ConsumerOptions, &Lake)> for consumer::ConsumerOptions {
     }
 }
 
-/// Receives the messages of a queue. Dropping it stops its background task. Data files that are being fetched are still
-/// fetched to the end, and discarded.
+/// Receives the messages of a queue. Dropping it stops its background task and its downloads.
 #[derive(Debug)]
 pub struct Consumer(consumer::Consumer);
 

@@ -149,7 +149,17 @@ pub(crate) struct Consumer {
 )]
 enum Next {
     Ready(Result<Followed, CoreError>),
-    Fetching(JoinHandle<Result<Fetched, CoreError>>),
+    Fetching(FetchTask),
+}
+
+/// A fetch that ends when it is dropped, so that it leaves the line to the next consumer.
+#[derive(Debug)]
+struct FetchTask(JoinHandle<Result<Fetched, CoreError>>);
+
+impl Drop for FetchTask {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
 }
 
 /// The most items that are queued for delivery. [`Bounds`] limits their messages and bytes. This limit is far above the
@@ -398,14 +408,14 @@ impl Consumer {
     async fn following(&mut self) -> Result<Followed, CoreError> {
         self.find_next().await;
         // A fetch stays in `head` until it is complete, so that it isn't lost if this call is dropped.
-        if let Some(Next::Fetching(fetch)) = &mut self.head {
+        if let Some(Next::Fetching(FetchTask(fetch))) = &mut self.head {
             let since = *self.fetching.0.get_or_insert_with(Instant::now);
             let Fetched { received, layout, rest } = fetch.await.map_err(CoreError::from).flatten()?;
             if let Received::Batch(batch) = &received {
                 self.left_out.check(&self.lake, &layout, batch.nulls);
             }
             self.fetching = (None, since.elapsed());
-            self.head = rest.map(|rest| Next::Fetching(tokio::spawn(rest.run())));
+            self.head = rest.map(|rest| Next::Fetching(FetchTask(tokio::spawn(rest.run()))));
             return Ok(Followed::Received(received));
         }
         match self.head.take() {
@@ -559,7 +569,7 @@ impl Follower {
                 fetched_bytes: None,
                 decoding: None,
             };
-            self.coming.send(Next::Fetching(tokio::spawn(fetch.run()))).await?;
+            self.coming.send(Next::Fetching(FetchTask(tokio::spawn(fetch.run())))).await?;
         }
         Ok(())
     }

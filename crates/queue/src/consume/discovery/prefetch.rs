@@ -67,8 +67,10 @@ impl Prefetch {
             && self.files.iter().all(|file| file.object.key != object.key);
         if is_wanted {
             let (lake, Created { key, size }) = (self.lake.clone(), object.clone());
-            let get = tokio::spawn(async move { lake.read_data_file(&key, size).await });
-            let body = get.map(|body| body.ok()?.ok()?).boxed().shared();
+            // Dropping the set ends the download.
+            let mut get =
+                tokio::task::JoinSet::from_iter([async move { lake.read_data_file(&key, size).await }]);
+            let body = async move { get.join_next().await?.ok()?.ok()? }.boxed().shared();
             self.files.push(File { object, after_version: self.version, body });
         }
         is_wanted
