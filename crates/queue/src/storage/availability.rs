@@ -125,11 +125,6 @@ impl Availability {
         Excused(self, upload)
     }
 
-    /// How many requests wait for an answer.
-    pub(super) fn waiting(&self) -> u32 {
-        self.state.lock().asking
-    }
-
     /// Sleeps, and shows meanwhile that this process runs.
     pub(super) async fn sleep(&self, time: Duration) {
         let end = Instant::now() + time;

@@ -51,9 +51,15 @@ impl HttpService for CountingService {
     async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let (method, uri) = (request.method().clone(), request.uri().clone());
         let sent = request.body().content_length() as u64;
+        let target = Target::new(uri.path(), uri.query());
         // The other half of the stall timeout is left for a retry.
         let upload = if is_large(sent) {
-            Some(self.state.line.upload(sent, self.stall_timeout / 2).await)
+            Some(
+                self.state
+                    .line
+                    .upload(sent, matches!(target, Target::DataFile), self.stall_timeout / 2)
+                    .await,
+            )
         } else {
             None
         };
@@ -65,7 +71,7 @@ impl HttpService for CountingService {
         let asked_us = s3mq_clock::wall_us();
         // A cancelled GET of an entry counts as a miss.
         let purpose = Purpose::of(method.as_str(), uri.path(), uri.query(), Some(404));
-        let target = Target::new(uri.path(), uri.query());
+
         let cancelled = Cancelled { state: &self.state, purpose, target, sent };
         let response = self.inner.execute(request).await;
         std::mem::forget(cancelled);

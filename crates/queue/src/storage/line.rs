@@ -27,7 +27,7 @@ pub(super) struct Line {
     usage: [Mutex<Usage>; 2],
     /// The speed of the latest upload in bytes a second; `None` before the first, and after one has timed out.
     upload_speed: Mutex<Option<f64>>,
-    /// After a timeout, uploads take turns until one succeeds. Together, they might time out again and again.
+    /// After a timeout, data files take turns until one succeeds. Together, they might time out again and again.
     takes_turns: AtomicBool,
     turn: tokio::sync::Mutex<()>,
 }
@@ -53,6 +53,10 @@ impl Line {
         usage.busy_since.get_or_insert_with(Instant::now);
     }
 
+    pub(super) fn transfers(&self, direction: Direction) -> u32 {
+        self.usage[direction as usize].lock().transfers
+    }
+
     pub(super) fn carried(&self, direction: Direction, bytes: u64) {
         self.usage[direction as usize].lock().bytes += bytes;
     }
@@ -71,8 +75,9 @@ impl Line {
     }
 
     /// Waits until a large upload may begin.
-    pub(super) async fn upload(&self, bytes: u64, max_grace: Duration) -> Uploading<'_> {
-        let turn = if self.takes_turns.load(Relaxed) { Some(self.turn.lock().await) } else { None };
+    pub(super) async fn upload(&self, bytes: u64, is_data_file: bool, max_grace: Duration) -> Uploading<'_> {
+        let waits = || is_data_file && self.takes_turns.load(Relaxed);
+        let turn = if waits() { Some(self.turn.lock().await).filter(|_| waits()) } else { None };
         let slowest =
             self.upload_speed.lock().map_or(0.0, |speed| speed / SLOWDOWN).max(MIN_BYTES_PER_SECOND);
         let grace = Duration::from_secs_f64(bytes as f64 / slowest).min(max_grace);

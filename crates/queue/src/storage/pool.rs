@@ -20,7 +20,6 @@ use object_store::client::{
     HttpClient, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpResponseBody, HttpService,
 };
 use parking_lot::Mutex;
-
 use tokio::runtime::{self, Handle};
 use tokio::sync::Semaphore;
 use tokio::task::{JoinSet, spawn_blocking};

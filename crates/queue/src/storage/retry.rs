@@ -245,7 +245,7 @@ impl RetryingStore {
         let [one, all] =
             [self.config.request_timeout, self.config.retry_timeout].map(|limit| limit.as_secs_f64());
         format!(
-            "; an attempt may take {one} s {}, and all attempts together {all} s {}",
+            "; an attempt may go without progress for {one} s {}, and all attempts together {all} s {}",
             self.config.words(Remedy::RequestTimeout),
             self.config.words(Remedy::RetryTimeout)
         )

@@ -13,7 +13,6 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
-
 use http::header::CONTENT_LENGTH;
 use hyper::body::{Body, Frame, SizeHint};
 use object_store::client::{
@@ -94,9 +93,9 @@ struct Attempt {
 }
 
 impl Attempt {
-    fn moved(&self, bytes: usize) {
-        // The requests in flight share the line.
-        let sharing = self.state.as_ref().map_or(1, |state| state.availability.waiting().max(1));
+    fn moved(&self, direction: Direction, bytes: usize) {
+        // Large transfers share the line.
+        let sharing = self.state.as_ref().map_or(1, |state| state.line.transfers(direction).max(1));
         let mut paid_until = self.paid_until.lock();
         *paid_until = Instant::now()
             .min(*paid_until + Duration::from_secs_f64(bytes as f64 / MIN_BYTES_PER_SECOND) * sharing);
@@ -143,7 +142,7 @@ impl Body for Upload {
             *left = frame?.into_data().unwrap_or_default();
         }
         let piece = left.split_to(left.len().min(PIECE_BYTES));
-        attempt.moved(piece.len());
+        attempt.moved(Direction::Up, piece.len());
         if let Some(state) = attempt.state.as_ref().filter(|_| attempt.began.elapsed() > FILLING_BUFFERS) {
             state.availability.answered();
         }
@@ -173,7 +172,7 @@ impl Body for Download {
             return attempt.poll_timeout(timer, context).map(|error| Some(Err(error)));
         };
         if let Some(data) = frame.as_ref().and_then(|frame| frame.as_ref().ok()?.data_ref()) {
-            attempt.moved(data.len());
+            attempt.moved(Direction::Down, data.len());
             if let Some(state) = state {
                 state.line.carried(Direction::Down, data.len() as u64);
                 state.availability.answered();

@@ -7,7 +7,6 @@ use object_store::aws::{AwsAuthorizer, AwsCredential};
 use object_store::client::{HttpError, HttpRequest, HttpResponse, HttpService};
 use s3mq_queue::Lake;
 use s3mq_queue::storage::{Config, Credentials, Store};
-
 use s3mq_server::Server;
 use s3mq_testkit::S3;
 

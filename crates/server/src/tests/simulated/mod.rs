@@ -16,7 +16,6 @@ use aws_smithy_runtime_api::client::http::{
     HttpConnector, HttpConnectorFuture, SharedHttpConnector, http_client_fn,
 };
 use object_store::client::HttpError;
-
 use tokio::io::DuplexStream;
 use tokio::time::Instant;
 
