@@ -12,7 +12,7 @@ const OPENING_PATIENCE: Duration = Duration::from_secs(20);
 const IDLE_WORKER: Counts = Counts { puts: 15, gets: 50, lists: 10 };
 
 /// The number of log entries after the newest checkpoint, which delta-rs's kernel reads to open the table.
-fn files_to_open(objects: &s3mq_testkit::bucket::Objects) -> usize {
+pub(super) fn files_to_open(objects: &s3mq_testkit::bucket::Objects) -> usize {
     let log = objects.keys().filter(|key| key.starts_with("t/_delta_log/"));
     log.rev().take_while(|key| !key.contains(".checkpoint.")).count()
 }

@@ -8,6 +8,7 @@
 mod cases;
 mod columns;
 mod consumers;
+mod drawn;
 mod handlers;
 mod ledger;
 mod metrics;

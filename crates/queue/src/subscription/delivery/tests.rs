@@ -3,11 +3,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrow_array::BinaryArray;
+use rand::prelude::*;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::Schedule;
 use super::redelivery::Copies;
+use super::{CloseReason, Delivery, Schedule, Step};
 use crate::consume::position::Position;
 use crate::consume::received::ReceivedBatch;
 use crate::data::parquet_file::{Chunk, Data};
@@ -240,4 +241,88 @@ fn a_copy_of_a_member_s_messages_has_their_positions_and_offsets() {
     assert!(copy.is_copy && said(&copy) == [5, 3, 3]);
     let numbers = |run: Messages| [run.offsets().start, run.offsets().end].map(|at| Position::of(at).message);
     assert_eq!(Vec::from_iter(copy.runs().map(numbers)), [[3, 7], [4, 6], [6, 7]]);
+}
+
+/// What a plain model knows of a message.
+#[derive(Clone, Copy, Debug, Default)]
+struct Modelled {
+    failures: u32,
+    has_failed_alone: bool,
+    is_held: bool,
+    is_done: bool,
+}
+
+#[test]
+fn seeds_the_schedule_agrees_with_a_plain_model() {
+    for seed in s3mq_testkit::seeds(0..200) {
+        s3mq_testkit::run(async { follow_the_model(seed) });
+    }
+}
+
+/// Delivers, acknowledges and refuses at random, through owners with other limits, until every message is done.
+fn follow_the_model(seed: u64) {
+    let (mut random, mut model) = (SmallRng::seed_from_u64(seed), [Modelled::default(); 12]);
+    let subscription_type = [SubscriptionType::Exclusive, SubscriptionType::KeyShared][seed as usize % 2];
+    let mut saved = State::beginning_at(subscription_type, Position::of_version(1)).slots;
+    let indexes = |messages: &Messages| said(messages).into_iter().map(usize::from);
+    while model.iter().any(|one| !one.is_done) {
+        let limit = random.random_range(0..5);
+        let options = SubscriptionOptions {
+            subscription_type,
+            max_redeliveries: Some(limit),
+            nack_delay: Duration::ZERO,
+            ..Default::default()
+        };
+        let (mut schedule, mut held) = (Schedule::new(&options, 0), Vec::<Messages>::new());
+        schedule.take(&saved);
+        let batch = Arc::into_inner(messages(1, &Vec::from_iter(0..12)).batch).unwrap();
+        schedule.read_batch(batch, std::time::UNIX_EPOCH).unwrap();
+        for _ in 0..random.random_range(1..40) {
+            if !held.is_empty() && random.random() {
+                let (ended, fails) =
+                    (held.swap_remove(random.random_range(0..held.len())), random.random_bool(0.7));
+                for index in indexes(&ended) {
+                    let failures = model[index].failures + 1;
+                    model[index] = Modelled {
+                        failures,
+                        has_failed_alone: ended.len() == 1,
+                        is_held: false,
+                        is_done: !fails,
+                    };
+                }
+                match fails {
+                    true => schedule.fail(Failure::Refused.of(&ended), ended, None),
+                    false => assert_eq!(schedule.ack(&ended), ended.len() as u64, "seed {seed}"),
+                }
+                continue;
+            }
+            let is_dead = |one: Modelled| one.has_failed_alone && one.failures > limit;
+            match schedule.next(random.random_range(1..8)) {
+                Step::Deliver(Delivery::Messages(next)) => {
+                    let next = deliver(&mut schedule, &mut [next].into(), usize::MAX).unwrap();
+                    for one in indexes(&next).map(|index| model[index]) {
+                        assert!(
+                            !one.is_done && !one.is_held && !is_dead(one),
+                            "seed {seed}: {one:?} is delivered"
+                        );
+                        assert_eq!(next.redeliveries, one.failures, "seed {seed}");
+                    }
+                    indexes(&next).for_each(|index| model[index].is_held = true);
+                    held.push(next);
+                }
+                Step::Bury(runs) => {
+                    for index in runs.iter().flat_map(indexes) {
+                        assert!(is_dead(model[index]), "seed {seed}: {:?} is buried", model[index]);
+                        model[index].is_done = true;
+                    }
+                    runs.iter().for_each(|run| schedule.buried(run));
+                }
+                Step::WaitForHandlers => assert!(!held.is_empty(), "seed {seed}: it waits for nobody"),
+                step => assert!(model.iter().all(|one| one.is_done || one.is_held), "seed {seed}: {step:?}"),
+            }
+        }
+        schedule.close(CloseReason::Finished, &VecDeque::new());
+        model.iter_mut().for_each(|one| one.is_held = false);
+        saved = serde_json::from_str(&serde_json::to_string(&schedule.save(ME)).unwrap()).unwrap();
+    }
 }
