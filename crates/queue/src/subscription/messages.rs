@@ -38,8 +38,7 @@ pub struct Messages {
 /// How the last delivery of messages failed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Failure {
-    /// The message failed together with others, or in an earlier consumer, which saves no more than the
-    /// count.
+    /// The message failed together with others, or it isn't known how it failed.
     #[default]
     Together,
     /// A single message was dropped, or its ack timeout passed. Another message may have been the cause.

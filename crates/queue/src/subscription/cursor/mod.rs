@@ -7,6 +7,7 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 
 pub(super) use self::ranges::{Offset, Ranges};
+use super::messages::Failure;
 use crate::consume::position::Position;
 
 /// An offset's bits for the number of the message; no data file has more.
@@ -53,7 +54,12 @@ pub(super) struct Cursor {
     deliveries: Ranges<u32>,
     /// When messages that back off are due, in Unix seconds.
     due: Ranges<u32>,
+    /// How messages have failed by themselves, as [`TRIED_ALONE`] or [`REFUSED_ALONE`].
+    alone: Ranges<u32>,
 }
+
+const TRIED_ALONE: u32 = 1;
+const REFUSED_ALONE: u32 = 2;
 
 /// The cursor as it is saved.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -74,6 +80,9 @@ pub(super) struct SavedCursor {
     /// Releases up to 0.1.4 drop this field.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     due: Vec<(Offset, Offset, u32)>,
+    /// Which messages have failed by themselves, in the same form. Releases up to 0.1.5 drop this field.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    alone: Vec<(Offset, Offset, u32)>,
     /// How many earlier owners in a row may have crashed over the next messages. Releases up to 0.1.4 drop
     /// this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -86,7 +95,7 @@ impl Cursor {
         let start = position.offset();
         let mut done = Ranges::Empty;
         done.insert(0..start, ());
-        Self { done, received: start, deliveries: Ranges::Empty, due: Ranges::Empty }
+        Self { done, received: start, deliveries: Ranges::Empty, due: Ranges::Empty, alone: Ranges::Empty }
     }
 
     /// The first unacknowledged message, or where the next message will be.
@@ -165,6 +174,24 @@ impl Cursor {
         self.due.insert(offsets, due_seconds);
     }
 
+    /// Records how the unacknowledged messages at these offsets have failed.
+    pub(super) fn set_failure(&mut self, offsets: Range<Offset>, failure: Failure) {
+        let value = match failure {
+            Failure::Together => return self.alone.remove(offsets),
+            Failure::Dropped => TRIED_ALONE,
+            Failure::Refused => REFUSED_ALONE,
+        };
+        self.done.gaps(offsets).for_each(|offsets| self.alone.insert(offsets, value));
+    }
+
+    pub(super) fn failure(&self, offset: Offset) -> Failure {
+        match self.alone.get(offset) {
+            Some((_, &TRIED_ALONE)) => Failure::Dropped,
+            Some((_, &REFUSED_ALONE)) => Failure::Refused,
+            _ => Failure::Together,
+        }
+    }
+
     /// Until which Unix second the message at this offset backs off.
     pub(super) fn due_seconds(&self, offset: Offset) -> Option<u32> {
         self.due.get(offset).map(|(_, due)| *due)
@@ -183,6 +210,9 @@ impl Cursor {
     pub(super) fn take_back(&mut self, offsets: &Range<Offset>) {
         for (offsets, times) in self.gaps_by_deliveries(offsets) {
             self.due.remove(offsets.clone());
+            if self.failure(offsets.start) == Failure::Dropped {
+                self.alone.remove(offsets.clone());
+            }
             match times {
                 ..=1 => self.deliveries.remove(offsets),
                 _ => self.deliveries.insert(offsets, times - 1),
@@ -209,6 +239,7 @@ impl Cursor {
         };
         self.deliveries.remove(offsets.clone());
         self.due.remove(offsets.clone());
+        self.alone.remove(offsets.clone());
         self.done.insert(offsets, ());
         new
     }
@@ -233,6 +264,7 @@ impl Cursor {
             lengths,
             deliveries,
             due,
+            alone: self.encode(&self.alone),
             crashes: None,
         }
     }
@@ -274,7 +306,7 @@ impl Cursor {
 }
 
 impl From<&SavedCursor> for Cursor {
-    fn from(SavedCursor { mark_delete, read, lengths, deliveries, due, .. }: &SavedCursor) -> Self {
+    fn from(SavedCursor { mark_delete, read, lengths, deliveries, due, alone, .. }: &SavedCursor) -> Self {
         let mut cursor = Self::at(*mark_delete);
         let start = mark_delete.offset();
         let mut end = start;
@@ -284,6 +316,7 @@ impl From<&SavedCursor> for Cursor {
             cursor.done.insert(start..end, ());
         }
         (cursor.deliveries, cursor.due) = (cursor.decode(start, deliveries), cursor.decode(start, due));
+        cursor.alone = cursor.decode(start, alone);
         cursor.received = read.offset();
         cursor
     }

@@ -40,10 +40,10 @@ impl Messages {
         Some(if options.max_redeliveries.is_some_and(is_dead) { Duration::ZERO } else { backoff })
     }
 
-    /// Whether these messages are dead letters. Messages that fail together get an attempt alone even with a
-    /// limit of 0.
+    /// Whether these messages are dead letters. Only a message that has failed by itself is one, whatever the limit
+    /// was when it failed together with others.
     pub(super) fn are_exhausted(&self, max_redeliveries: u32) -> bool {
-        self.redeliveries > max_redeliveries.max(u32::from(self.failure == Failure::Together))
+        self.redeliveries > max_redeliveries && self.failure != Failure::Together
     }
 
     /// How many of these messages are delivered at once: from `max_entries` down to one on the last attempt.
@@ -52,7 +52,7 @@ impl Messages {
         ((max_entries as f64).powf(attempts_left) as usize).max(1)
     }
 
-    fn is_last_attempt(&self, max_redeliveries: u32) -> bool {
+    pub(super) fn is_last_attempt(&self, max_redeliveries: u32) -> bool {
         self.redeliveries >= max_redeliveries.max(1)
     }
 

@@ -272,9 +272,10 @@ impl Schedule {
     /// their delay.
     fn choose_or_postpone(&mut self, mut rest: Messages) {
         while !rest.is_empty() {
-            let (due_seconds, count) = self.slots.backoff(&rest);
-            let first;
+            let ((failure, due_seconds), count) = self.slots.history(&rest);
+            let mut first;
             (first, rest) = rest.split_at(count);
+            first.failure = failure;
             match due_seconds.and_then(|due| self.due_times.wait_until(due)) {
                 Some(wait) => {
                     if !mem::replace(&mut self.has_warned_of_backoffs, true) {
@@ -311,6 +312,7 @@ impl Schedule {
                 let mut next = take_front(&mut self.chosen, count)?;
                 if self.slots.is_suspected(&next) && self.suspicion.saves(&next) {
                     self.slots.count(&next);
+                    self.note_last_attempt(&next);
                     next.is_counted = true;
                     self.chosen.push_front(next);
                     return Some(Step::Save);
@@ -320,6 +322,16 @@ impl Schedule {
             self.isolation.delivered(self.chosen.front()?, limit);
         }
         self.chosen.pop_front().map(|next| Step::Deliver(Delivery::Messages(next)))
+    }
+
+    /// Notes that a message is being tried alone, in case the process doesn't live to see it fail.
+    #[inline]
+    fn note_last_attempt(&mut self, messages: &Messages) {
+        if self.options.max_redeliveries.is_some_and(|limit| messages.is_last_attempt(limit))
+            && messages.failure != Failure::Refused
+        {
+            self.slots.set_failure(messages, Failure::Dropped);
+        }
     }
 
     fn are_handlers_busy(&self) -> bool {
@@ -418,6 +430,7 @@ impl Schedule {
                 break first;
             }
         };
+        self.note_last_attempt(&messages);
         // A redelivered message may have been read under a lower generation.
         messages.generation = self.slots.generation();
         if let Some(timeout) = self.options.ack_timeout {
@@ -473,6 +486,9 @@ impl Schedule {
         let messages = Messages { failure, keeps_backoff: delay.is_some(), ..messages };
         let backoff = messages.backoff(delay, &self.options);
         self.counts.refused += messages.len() as u64;
+        if self.options.max_redeliveries.is_some() && failure != Failure::Dropped {
+            self.slots.set_failure(&messages, failure);
+        }
         self.slots.release(&messages);
         if backoff.is_some() {
             self.has_held_keys = true;
@@ -516,9 +532,8 @@ impl Schedule {
         self.give_up(&messages.redelivered())
     }
 
-    /// The runs to add to the dead letters before the consumer closes. This matters only if
-    /// `max_redeliveries` is 0: the next consumer would give them another attempt, not knowing that they
-    /// failed alone.
+    /// The runs to add to the dead letters before the consumer closes. With a `max_redeliveries` of 0, a
+    /// consumer of an earlier release would give them another attempt.
     pub(crate) fn bury_refused(&mut self) -> Vec<Messages> {
         let is_dead =
             |run: &&Messages| self.options.max_redeliveries == Some(0) && run.failure == Failure::Refused;

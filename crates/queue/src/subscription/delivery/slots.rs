@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::redelivery::DueTimes;
 use crate::consume::position::Position;
 use crate::subscription::cursor::{Cursor, Offset, Ranges};
-use crate::subscription::messages::Messages;
+use crate::subscription::messages::{Failure, Messages};
 use crate::subscription::slot::{BySlot, Slot};
 use crate::subscription::state::SlotRecord;
 
@@ -357,15 +357,28 @@ impl Slots {
         }
     }
 
-    /// Until which Unix second the first of these messages backs off, and how many of them share that.
-    pub(super) fn backoff(&self, messages: &Messages) -> (Option<u32>, usize) {
-        if messages.redeliveries == 0 || !self.has_backoffs() {
-            return (None, messages.len());
+    /// Notes for the next owner how these messages have failed.
+    pub(super) fn set_failure(&mut self, messages: &Messages, failure: Failure) {
+        messages.by_slot(|slot, offsets, _| {
+            if let Some(held) = self.held.get_mut(slot) {
+                held.cursor.set_failure(offsets, failure);
+            }
+        });
+    }
+
+    /// What earlier owners knew of the first of these messages: how it failed, and until which Unix second it backs off.
+    /// Also returns how many of the messages come again together.
+    pub(super) fn history(&self, messages: &Messages) -> ((Failure, Option<u32>), usize) {
+        if messages.redeliveries == 0 {
+            return (Default::default(), messages.len());
         }
-        let mut each =
-            messages.singles().map(|one| self.held.get(one.slot())?.cursor.due_seconds(one.offsets().start));
-        let first = each.next().flatten();
-        (first, 1 + each.take_while(|next| *next == first).count())
+        let mut each = messages.singles().map(|one| {
+            let (held, offset) = (self.held.get(one.slot()), one.offsets().start);
+            held.map(|held| (held.cursor.failure(offset), held.cursor.due_seconds(offset)))
+                .unwrap_or_default()
+        });
+        let first = each.next().unwrap_or_default();
+        (first, 1 + each.take_while(|next| *next == first && first.0 == Failure::Together).count())
     }
 
     /// Says how many messages back off, since a consumer that waits for them looks stuck.
