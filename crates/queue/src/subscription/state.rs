@@ -113,11 +113,11 @@ pub(super) struct SlotRecord {
 }
 
 impl SlotRecord {
-    /// How many owners in a row may have crashed over the slot's next messages.
+    /// How many owners in a row may have crashed over the slot's next messages. An orderly hand-over keeps the count.
     pub(super) fn crashes(&self) -> u32 {
         let was_suspected = Some(self.cursor.mark_delete) < self.suspected_until;
         let earlier = if was_suspected { self.cursor.crashes.unwrap_or(1) } else { 0 };
-        if self.was_left { earlier.saturating_add(1) } else { 0 }
+        earlier.saturating_add(self.was_left.into())
     }
 }
 

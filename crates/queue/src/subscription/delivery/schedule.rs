@@ -129,7 +129,7 @@ impl Schedule {
     pub(crate) fn take<'a>(&mut self, slots: impl IntoIterator<Item = (&'a Slot, &'a SlotRecord)>) {
         for (slot, record) in slots {
             self.slots.take(*slot, record, self.options.max_redeliveries);
-            if record.was_left && self.options.max_redeliveries.is_some() {
+            if record.crashes() > 0 {
                 self.suspicion =
                     Suspicion::after(record.crashes().max(self.suspicion.crashes()), self.options.lease);
             }

@@ -15,6 +15,9 @@ use crate::subscription::messages::{Failure, Messages};
 use crate::subscription::slot::{BySlot, Slot};
 use crate::subscription::state::SlotRecord;
 
+/// After a crash, all messages are suspected until it is known where the table ends.
+const UNTIL_OPENED: Position = Position { version: 1 << 48, file: 0, message: 0 };
+
 /// A slot that this consumer owns.
 #[derive(Debug)]
 struct OwnedSlot {
@@ -29,7 +32,7 @@ struct OwnedSlot {
     unacknowledged: u64,
     /// Since when another consumer is to get the slot. No more of its messages are dispatched.
     revoked: Option<Instant>,
-    was_left: bool,
+
     suspected_until: Option<Position>,
 }
 
@@ -110,8 +113,10 @@ impl Slots {
             pending: Ranges::Empty,
             unacknowledged: 0,
             revoked: None,
-            was_left: record.was_left,
-            suspected_until: None,
+            suspected_until: match record.was_left {
+                true => Some(UNTIL_OPENED),
+                false => record.suspected_until.filter(|_| record.crashes() > 0),
+            },
         };
         self.generation = self.generation.max(record.generation);
         self.held.insert(slot, held);
@@ -142,7 +147,7 @@ impl Slots {
     pub(super) fn opened(&mut self, latest: Option<u64>) {
         let until = Position::of_version(latest.map_or(0, |latest| latest + 1));
         for held in self.held.values_mut() {
-            if std::mem::take(&mut held.was_left) {
+            if held.suspected_until == Some(UNTIL_OPENED) {
                 held.suspected_until = Some(until);
             }
         }
