@@ -1,6 +1,5 @@
 //! Messages that are to be delivered again: refused ones, and those that a handler keeps beyond the ack timeout.
 
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
@@ -11,7 +10,7 @@ use tokio::time::Instant;
 
 use crate::subscription::cursor::Offset;
 use crate::subscription::messages::Messages;
-use crate::subscription::slot::Slot;
+use crate::subscription::slot::{SLOTS, Slot};
 
 /// The overhead in bytes of a copy, and of each message in it beyond its content and key.
 const BYTES_A_COPY: usize = 1 << 10;
@@ -73,11 +72,27 @@ impl DueTimes {
     }
 }
 
+/// When messages come again.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Due {
+    pub at: Instant,
+    /// Whether the messages were given back. Otherwise a handler has them, and this is their ack timeout.
+    pub is_refused: bool,
+}
+
+impl Due {
+    fn refused(self, run: &Messages) -> u64 {
+        if self.is_refused { run.len() as u64 } else { 0 }
+    }
+}
+
 /// Messages by the time of their redelivery.
 #[derive(Debug, Default)]
 pub(super) struct RedeliveryQueue {
     /// Runs by their slot and first offset. The runs of a slot don't overlap.
-    runs: BTreeMap<(Slot, Offset), (Instant, Messages)>,
+    runs: BTreeMap<(Slot, Offset), (Due, Messages)>,
+    /// The number of messages that wait here and that no handler has.
+    refused: u64,
     by_time: BTreeSet<(Instant, Offset, Slot)>,
 }
 
@@ -87,17 +102,29 @@ impl RedeliveryQueue {
     }
 
     /// Schedules a run, instead of any earlier schedule for its messages.
-    pub(super) fn insert(&mut self, at: Instant, run: Messages) {
+    pub(super) fn insert(&mut self, due: Due, run: Messages) {
         self.remove(run.slot(), &run.offsets());
-        self.add(at, run);
+        self.add(due, run);
     }
 
-    fn add(&mut self, at: Instant, run: Messages) {
+    fn add(&mut self, due: Due, run: Messages) {
         if !run.is_empty() {
             let (slot, first) = (run.slot(), run.offsets().start);
-            self.by_time.insert((at, first, slot));
-            self.runs.insert((slot, first), (at, run));
+            self.refused += due.refused(&run);
+            self.by_time.insert((due.at, first, slot));
+            self.runs.insert((slot, first), (due, run));
         }
+    }
+
+    fn take_run(&mut self, slot: Slot, first: Offset) -> Option<(Due, Messages)> {
+        let (due, run) = self.runs.remove(&(slot, first))?;
+        self.refused -= due.refused(&run);
+        self.by_time.remove(&(due.at, first, slot));
+        Some((due, run))
+    }
+
+    pub(super) fn refused(&self) -> u64 {
+        self.refused
     }
 
     /// All runs, whenever they are due.
@@ -119,18 +146,18 @@ impl RedeliveryQueue {
         let earlier = self.runs.range((slot, 0)..(slot, offsets.end)).rev();
         let overlapping = earlier.take_while(|(_, (_, run))| run.offsets().end > offsets.start);
         for first in Vec::from_iter(overlapping.map(|((_, first), _)| *first)) {
-            let Some((at, run)) = self.runs.remove(&(slot, first)) else { continue };
-            self.by_time.remove(&(at, first, slot));
+            let Some((due, run)) = self.take_run(slot, first) else { continue };
             for rest in [0..offsets.start, offsets.end..Offset::MAX] {
-                self.add(at, run.within(&rest));
+                self.add(due, run.within(&rest));
             }
         }
     }
 
     /// Forgets the messages of the slots that this consumer has lost.
     pub(super) fn retain(&mut self, owns: impl Fn(Slot) -> bool) {
-        self.runs.retain(|(slot, _), _| owns(*slot));
-        self.by_time.retain(|(_, _, slot)| owns(*slot));
+        for slot in (0..SLOTS).filter(|slot| !owns(*slot)) {
+            self.remove(slot, &(0..Offset::MAX));
+        }
     }
 
     /// The next messages that are due, at most `max`. Messages of a slot that is no longer dispatched wait for its next owner.
@@ -138,21 +165,20 @@ impl RedeliveryQueue {
         while self.first()? <= Instant::now() {
             let (at, first, slot) = self.by_time.pop_first()?;
             if is_dispatched(slot) {
-                let (_, mut all) = self.runs.remove(&(slot, first))?;
+                let (due, mut all) = self.take_run(slot, first)?;
                 // In `key_shared`, each message of a batch is a run.
                 while all.len() < max
                     && let Some(&(next_at, first, slot)) = self.by_time.first()
                     && next_at == at
                     && is_dispatched(slot)
-                    && let Entry::Occupied(next) = self.runs.entry((slot, first))
-                    && all.failed_together_with(&next.get().1)
+                    && let Some((_, next)) = self.runs.get(&(slot, first))
+                    && all.failed_together_with(next)
                 {
-                    all.range.end = next.remove().1.range.end;
-                    self.by_time.pop_first();
+                    all.range.end = self.take_run(slot, first)?.1.range.end;
                 }
-                let (due, rest) = all.split_at(max.max(1));
-                self.add(at, rest);
-                return Some(due);
+                let (taken, rest) = all.split_at(max.max(1));
+                self.add(due, rest);
+                return Some(taken);
             }
         }
         None

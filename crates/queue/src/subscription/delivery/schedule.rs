@@ -1,9 +1,11 @@
 //! The state machine that decides what a consumer delivers next.
 
+mod outcomes;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 use std::ops::Deref;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -11,17 +13,17 @@ use uuid::Uuid;
 use super::ages::CommitTimes;
 use super::attempts::{CloseReason, Isolation};
 use super::key_order::{KeyOrder, Turn};
-use super::redelivery::{Copies, DueTimes, RedeliveryQueue, Turns};
+use super::redelivery::{Copies, Due, DueTimes, RedeliveryQueue, Turns};
 use super::slots::Slots;
 use super::suspicion::Suspicion;
 use super::unsent::{Delivery, Unsent};
 use crate::consume::position::Position;
 use crate::consume::received::ReceivedBatch;
 use crate::error::CoreError;
+use crate::subscription::SubscriptionOptions;
 use crate::subscription::messages::{Failure, Messages};
 use crate::subscription::slot::Slot;
 use crate::subscription::state::{Ended, SlotRecord, State};
-use crate::subscription::{SubscriptionOptions, SubscriptionType};
 
 /// The most dead letters in one commit, unless a single run has more.
 pub(crate) const MAX_DEAD_LETTERS: usize = 1_000;
@@ -436,7 +438,8 @@ impl Schedule {
         if let Some(timeout) = self.options.ack_timeout {
             let (at, failure) = (Instant::now() + timeout, Failure::Dropped.of(&messages));
             messages.runs().for_each(|run| {
-                self.redelivery.insert(at, Messages { failure, keeps_backoff: false, ..run })
+                self.redelivery
+                    .insert(Due { at, is_refused: false }, Messages { failure, keeps_backoff: false, ..run })
             });
         }
         *left += messages.len();
@@ -455,118 +458,6 @@ fn take_front(queue: &mut VecDeque<Messages>, max: usize) -> Option<Messages> {
     let first = longer.slice(0..max);
     longer.range.start += max;
     Some(first)
-}
-
-/// Ending a delivery.
-impl Schedule {
-    /// Acknowledges messages. Returns how many were not acknowledged before.
-    #[inline]
-    pub(crate) fn ack(&mut self, messages: &Messages) -> u64 {
-        self.key_order.acknowledged(messages);
-        if !self.redelivery.is_empty() {
-            messages.by_slot(|slot, offsets, _| self.redelivery.remove(slot, &offsets));
-        }
-        let new = self.slots.ack(messages);
-        self.counts.acknowledged += new;
-        new
-    }
-
-    /// Acknowledges all messages of a slot up to the last of these. Returns how many were not acknowledged before.
-    pub(crate) fn ack_cumulative(&mut self, messages: &Messages) -> u64 {
-        self.redelivery.remove(messages.slot(), &(0..messages.offsets().end));
-        self.key_order.acknowledged_before(messages.offsets().end);
-        let new = self.slots.ack_cumulative(messages);
-        self.counts.acknowledged += new;
-        new
-    }
-
-    /// Schedules messages for redelivery after `delay`, or as the options say. A delay and a backoff keep the
-    /// order of their keys.
-    pub(crate) fn fail(&mut self, failure: Failure, messages: Messages, delay: Option<Duration>) {
-        let messages = Messages { failure, keeps_backoff: delay.is_some(), ..messages };
-        let backoff = messages.backoff(delay, &self.options);
-        self.counts.refused += messages.len() as u64;
-        if self.options.max_redeliveries.is_some() && failure != Failure::Dropped {
-            self.slots.set_failure(&messages, failure);
-        }
-        self.slots.release(&messages);
-        if backoff.is_some() {
-            self.has_held_keys = true;
-            self.hold_keys(&messages);
-        }
-        if let Some(due) = backoff.filter(|wait| !wait.is_zero()).map(|wait| self.due_times.after(wait)) {
-            for run in messages.runs() {
-                self.slots.unacknowledged_parts(&run).iter().for_each(|part| self.slots.back_off(part, due));
-            }
-        }
-        self.postpone(messages, backoff.unwrap_or(self.options.nack_delay));
-    }
-
-    fn postpone(&mut self, messages: Messages, wait: Duration) {
-        let at = Instant::now() + wait;
-        // One copy for all runs, so that they can come again as one batch.
-        let messages = self.copies.detach(messages);
-        // After an ack timeout, another handler may have acknowledged some of them.
-        for run in messages.runs().flat_map(|run| self.slots.unacknowledged_parts(&run)) {
-            self.redelivery.insert(at, run);
-        }
-    }
-
-    /// Holds back later messages with the same keys until these messages are acknowledged, unless the
-    /// subscription is `shared`.
-    fn hold_keys(&mut self, messages: &Messages) {
-        if self.options.subscription_type != SubscriptionType::Shared {
-            let open = messages.runs().flat_map(|run| self.slots.unacknowledged_parts(&run));
-            open.for_each(|run| self.key_order.hold(&run));
-        }
-    }
-
-    /// Buries messages for a handler. Returns the runs to add to the dead letters.
-    pub(crate) fn bury(&mut self, messages: Messages) -> Vec<Messages> {
-        // Hold the key. Otherwise a later message of its key could be acknowledged durably, and this one come
-        // again after a crash.
-        if self.options.max_backoff.is_some() {
-            self.has_held_keys = true;
-            self.hold_keys(&messages);
-        }
-        self.give_up(&messages.redelivered())
-    }
-
-    /// The runs to add to the dead letters before the consumer closes. With a `max_redeliveries` of 0, a
-    /// consumer of an earlier release would give them another attempt.
-    pub(crate) fn bury_refused(&mut self) -> Vec<Messages> {
-        let is_dead =
-            |run: &&Messages| self.options.max_redeliveries == Some(0) && run.failure == Failure::Refused;
-        let dead: Vec<_> = self.redelivery.runs().filter(is_dead).cloned().collect();
-        dead.into_iter().flat_map(|run| self.give_up(&run.redelivered())).collect()
-    }
-
-    /// Returns the runs that this consumer may make dead letters. They don't come again, and keep their slots until then.
-    /// Messages of a revoked slot are left to its next owner.
-    fn give_up(&mut self, messages: &Messages) -> Vec<Messages> {
-        let runs: Vec<_> = messages.runs().filter(|run| self.slots.delivers(run)).collect();
-        for run in Vec::from_iter(runs.iter().flat_map(|run| self.slots.unacknowledged_parts(run))) {
-            self.slots.hold(&run);
-            self.redelivery.remove(run.slot(), &run.offsets());
-        }
-        runs
-    }
-
-    /// Records that these messages are in the dead-letter table.
-    pub(crate) fn buried(&mut self, messages: &Messages) {
-        self.counts.dead_lettered += messages.len() as u64;
-        self.ack(messages);
-    }
-
-    /// Undoes the count of a delivery that no handler got.
-    pub(crate) fn take_back(&mut self, messages: &Messages) {
-        messages.by_slot(|slot, offsets, _| {
-            if self.slots.is_pending(slot, &offsets) {
-                self.redelivery.remove(slot, &offsets);
-                self.slots.take_back(slot, offsets);
-            }
-        });
-    }
 }
 
 /// What the consumer needs to know to wait, and to say why it waits.
@@ -603,8 +494,7 @@ impl Schedule {
 
     /// How many dispatched messages are unacknowledged, and how many of them wait for redelivery or for their key.
     pub(crate) fn unacknowledged(&self) -> (u64, u64) {
-        let refused = self.redelivery.runs().filter(|run| !self.slots.is_pending(run.slot(), &run.offsets()));
-        (self.slots.dispatched(), refused.map(|run| run.len() as u64).sum::<u64>() + self.key_order.waiting())
+        (self.slots.dispatched(), self.redelivery.refused() + self.key_order.waiting())
     }
 
     /// The commit time of the first dispatched message that isn't acknowledged.

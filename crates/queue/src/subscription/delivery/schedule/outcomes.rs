@@ -1,0 +1,120 @@
+//! How a delivery ends: with an acknowledgement, a failure or a dead letter.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::{Due, Schedule};
+use crate::subscription::SubscriptionType;
+use crate::subscription::messages::{Failure, Messages};
+
+impl Schedule {
+    /// Acknowledges messages. Returns how many were not acknowledged before.
+    #[inline]
+    pub(crate) fn ack(&mut self, messages: &Messages) -> u64 {
+        self.key_order.acknowledged(messages);
+        if !self.redelivery.is_empty() {
+            messages.by_slot(|slot, offsets, _| self.redelivery.remove(slot, &offsets));
+        }
+        let new = self.slots.ack(messages);
+        self.counts.acknowledged += new;
+        new
+    }
+
+    /// Acknowledges all messages of a slot up to the last of these. Returns how many were not acknowledged before.
+    pub(crate) fn ack_cumulative(&mut self, messages: &Messages) -> u64 {
+        self.redelivery.remove(messages.slot(), &(0..messages.offsets().end));
+        self.key_order.acknowledged_before(messages.offsets().end);
+        let new = self.slots.ack_cumulative(messages);
+        self.counts.acknowledged += new;
+        new
+    }
+
+    /// Schedules messages for redelivery after `delay`, or as the options say. A delay and a backoff keep the
+    /// order of their keys.
+    pub(crate) fn fail(&mut self, failure: Failure, messages: Messages, delay: Option<Duration>) {
+        let messages = Messages { failure, keeps_backoff: delay.is_some(), ..messages };
+        let backoff = messages.backoff(delay, &self.options);
+        self.counts.refused += messages.len() as u64;
+        if self.options.max_redeliveries.is_some() && failure != Failure::Dropped {
+            self.slots.set_failure(&messages, failure);
+        }
+        self.slots.release(&messages);
+        if backoff.is_some() {
+            self.has_held_keys = true;
+            self.hold_keys(&messages);
+        }
+        if let Some(due) = backoff.filter(|wait| !wait.is_zero()).map(|wait| self.due_times.after(wait)) {
+            for run in messages.runs() {
+                self.slots.unacknowledged_parts(&run).iter().for_each(|part| self.slots.back_off(part, due));
+            }
+        }
+        self.postpone(messages, backoff.unwrap_or(self.options.nack_delay));
+    }
+
+    pub(super) fn postpone(&mut self, messages: Messages, wait: Duration) {
+        let at = Instant::now() + wait;
+        // One copy for all runs, so that they can come again as one batch.
+        let messages = self.copies.detach(messages);
+        // After an ack timeout, another handler may have acknowledged some of them.
+        for run in messages.runs().flat_map(|run| self.slots.unacknowledged_parts(&run)) {
+            self.redelivery.insert(Due { at, is_refused: true }, run);
+        }
+    }
+
+    /// Holds back later messages with the same keys until these messages are acknowledged, unless the
+    /// subscription is `shared`.
+    pub(super) fn hold_keys(&mut self, messages: &Messages) {
+        if self.options.subscription_type != SubscriptionType::Shared {
+            let open = messages.runs().flat_map(|run| self.slots.unacknowledged_parts(&run));
+            open.for_each(|run| self.key_order.hold(&run));
+        }
+    }
+
+    /// Buries messages for a handler. Returns the runs to add to the dead letters.
+    pub(crate) fn bury(&mut self, messages: Messages) -> Vec<Messages> {
+        // Hold the key. Otherwise a later message of its key could be acknowledged durably, and this one come
+        // again after a crash.
+        if self.options.max_backoff.is_some() {
+            self.has_held_keys = true;
+            self.hold_keys(&messages);
+        }
+        self.give_up(&messages.redelivered())
+    }
+
+    /// The runs to add to the dead letters before the consumer closes. With a `max_redeliveries` of 0, a
+    /// consumer of an earlier release would give them another attempt.
+    pub(crate) fn bury_refused(&mut self) -> Vec<Messages> {
+        let is_dead =
+            |run: &&Messages| self.options.max_redeliveries == Some(0) && run.failure == Failure::Refused;
+        let dead: Vec<_> = self.redelivery.runs().filter(is_dead).cloned().collect();
+        dead.into_iter().flat_map(|run| self.give_up(&run.redelivered())).collect()
+    }
+
+    /// Returns the runs that this consumer may make dead letters. They don't come again, and keep their slots until then.
+    /// Messages of a revoked slot are left to its next owner.
+    pub(super) fn give_up(&mut self, messages: &Messages) -> Vec<Messages> {
+        let runs: Vec<_> = messages.runs().filter(|run| self.slots.delivers(run)).collect();
+        for run in Vec::from_iter(runs.iter().flat_map(|run| self.slots.unacknowledged_parts(run))) {
+            self.slots.hold(&run);
+            self.redelivery.remove(run.slot(), &run.offsets());
+        }
+        runs
+    }
+
+    /// Records that these messages are in the dead-letter table.
+    pub(crate) fn buried(&mut self, messages: &Messages) {
+        self.counts.dead_lettered += messages.len() as u64;
+        self.ack(messages);
+    }
+
+    /// Undoes the count of a delivery that no handler got.
+    pub(crate) fn take_back(&mut self, messages: &Messages) {
+        messages.by_slot(|slot, offsets, _| {
+            if self.slots.is_pending(slot, &offsets) {
+                self.redelivery.remove(slot, &offsets);
+                self.slots.take_back(slot, offsets);
+            }
+        });
+    }
+}
