@@ -6,6 +6,7 @@
 mod late;
 mod stray;
 mod turns;
+mod waiting;
 
 use std::time::Duration;
 
@@ -209,6 +210,8 @@ impl Committer {
         proposal: &mut P,
     ) -> Result<Committed, P::Error> {
         self.witness.keep_checking(&self.lake)?;
+        self.turns.give_way_if_asked(&self.lake).await;
+        let mut asking = waiting::Asking::default();
         let start = Instant::now();
         let store = self.lake.store().clone();
         let mut tried = store.available_time();
@@ -287,6 +290,7 @@ impl Committer {
             if self.lost_puts > 1 {
                 // After one lost PUT, try again at once, since the log was read to its end. Producers that lose more often
                 // are competing with each other.
+                Box::pin(asking.lost(&self.lake, start, self.lost_puts)).await;
                 backoff.pause(MAX_PAUSE_AFTER_A_CONFLICT).await;
                 if let Found::Ours = self.read_to_tip(proposal).await? {
                     break;
@@ -299,6 +303,7 @@ impl Committer {
         let committed = self.confirm_commit(start, retries).await?;
         self.own = entry;
         self.turns.committed(start);
+        asking.committed(&self.lake).await;
         Ok(committed)
     }
 

@@ -7,7 +7,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::MAX_PAUSE_AFTER_A_CONFLICT;
+use super::waiting::Listening;
 use crate::log::entry::{Entry, ProducerEpoch};
+use crate::log::lake::Lake;
 
 /// A turn lasts at least this long, and for this many commits without a break.
 const MIN_TURN: Duration = Duration::from_millis(500);
@@ -15,10 +17,12 @@ const MIN_STREAK: u32 = 4;
 /// A loser needs about this many round trips to read the log to its end and commit.
 const ROUND_TRIPS_TO_COMMIT: u32 = 4;
 const MAX_PAUSE: Duration = Duration::from_secs(1);
+const MAX_PAUSE_ON_REQUEST: Duration = Duration::from_secs(4);
 
 #[derive(Debug)]
 pub(super) struct Turns {
-    /// Other producers that were seen to commit and haven't ended. A producer without rivals never pauses.
+    /// Other producers that were seen to commit and haven't ended. A producer without rivals pauses only
+    /// when it is asked to.
     rivals: HashSet<ProducerEpoch>,
     /// When a rival's commit was last seen, and how long after that the next pause is due.
     began: Instant,
@@ -29,6 +33,7 @@ pub(super) struct Turns {
     last: (Instant, Duration),
     /// Whether we have paused since our last commit.
     has_paused: bool,
+    listening: Listening,
 }
 
 impl Turns {
@@ -41,6 +46,7 @@ impl Turns {
             streak: 0,
             last: (now, Duration::ZERO),
             has_paused: false,
+            listening: Listening::default(),
         }
     }
 
@@ -63,6 +69,14 @@ impl Turns {
         // One slow commit says little about a round trip.
         let usual = if self.last.1.is_zero() { took } else { took.min(self.last.1 * 5 / 4) };
         (self.last, self.has_paused) = ((Instant::now(), usual), false);
+    }
+
+    /// Pauses if a writer that never gets through has asked for it.
+    pub(super) async fn give_way_if_asked(&mut self, lake: &Lake) {
+        if self.streak > 0 && self.listening.is_asked(lake) {
+            let pause = MAX_PAUSE_AFTER_A_CONFLICT + 2 * ROUND_TRIPS_TO_COMMIT * self.last.1;
+            tokio::time::sleep(pause.min(MAX_PAUSE_ON_REQUEST)).await;
+        }
     }
 
     /// Pauses if our turn is over.
