@@ -126,16 +126,16 @@ class Closable:
         self._is_open = True
         _open.add(self)
 
-    def _close(self) -> _native.Call[object]:
+    def _close(self, seconds: float | None = None) -> _native.Call[object]:
         self._is_open = False
         if isinstance(self._inner, _native.Producer):
-            return self._inner.close()
+            return self._inner.close(seconds)
         return self._inner.close(self._reason or close_reason(sys.exc_info()[1]))
 
     def _abandon(self) -> None:
         # This object may be collected while an unrelated exception is handled.
         self._reason = self._reason or "finished"
-        self._close().cancel()
+        self._close(EXIT_SECONDS).cancel()
 
     def __del__(self, is_forked: Callable[[], bool] = _native.is_forked) -> None:
         # The default keeps the function while the interpreter takes this module apart.

@@ -109,7 +109,10 @@ class _Block(Closable):
         self._reason = close_reason(error)
         if kind is KeyboardInterrupt:
             with suppress(TimeoutError):
-                wait(self._close(), patience())
+                wait(self._close(0), patience())
+        elif kind is SystemExit:
+            # A handler of SIGTERM raises this, so only the messages are worth waiting for.
+            wait(self._close(0), None)
         else:
             self.close()
 
@@ -153,7 +156,7 @@ class Producer(BaseProducer, _Block):
 
     def close(self, timeout: Seconds | None = None) -> None:
         """Commits what was sent, and waits for callbacks. After a TimeoutError, closing goes on in the background."""
-        self._commit(None, self._close, timeout)
+        self._commit(None, lambda: self._close(_native.seconds(timeout)), timeout)
 
     def _commit(
         self, callbacks: int | None, start: Callable[[], _native.Call[object]], timeout: Seconds | None

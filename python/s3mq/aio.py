@@ -122,7 +122,9 @@ class _Block(Closable):
             self.__del__()
         elif kind in (asyncio.CancelledError, KeyboardInterrupt):
             with suppress(asyncio.TimeoutError):
-                await asyncio.wait_for(finish(self._close()), patience())
+                await asyncio.wait_for(finish(self._close(0)), patience())
+        elif kind is SystemExit:
+            await finish(self._close(0))
         else:
             await self.close()
 

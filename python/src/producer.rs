@@ -160,8 +160,13 @@ impl Producer {
         Ok(Call::repeatable(move || flush.clone().map(|flushed| flushed.map_err(exception))))
     }
 
-    fn close(&self) -> PyResult<Call> {
+    /// `seconds` is how long the caller will wait.
+    fn close(&self, seconds: Option<f64>) -> PyResult<Call> {
         let producer = self.0.get()?.clone();
+        // The other half is left for giving the lease of a round back.
+        if let Some(Ok(time)) = seconds.map(std::time::Duration::try_from_secs_f64) {
+            producer.end_upkeep_within(time / 2);
+        }
         // No message is taken once this returns.
         let _ = producer.close().now_or_never();
         Call::closing(async move { producer.close().await })

@@ -185,7 +185,11 @@ impl Sender<'_> {
         let input = self.send_input().await?;
         // An empty input creates the table too.
         if input.is_ok() || self.producer.is_some() {
-            self.producer().await?.close().await?;
+            let (stop, producer) = (self.stop.clone(), self.producer().await?);
+            if stop.run_until_cancelled(producer.close()).await.is_none() {
+                producer.end_upkeep_within(std::time::Duration::from_secs(1));
+            }
+            producer.close().await?;
         }
         Ok(input)
     }

@@ -92,7 +92,7 @@ pub(super) struct Version {
     /// The condition of a PUT that replaces this version.
     pub tag: UpdateVersion,
     /// How long ago this version was written, by the store's dates; zero if the store gives none.
-    age: Duration,
+    pub age: Duration,
 }
 
 /// A lease's object.

@@ -10,11 +10,12 @@ use serde::{Deserialize, Serialize};
 use tokio::task::JoinHandle;
 
 use super::notice::{Notice, notify};
-use super::producer::ProducerOptions;
+use super::patience::Patience;
+use super::producer::{ProducerOptions, Tip};
 use crate::log::lake::Lake;
 use crate::storage::Requests;
 use crate::table::checkpoint::{
-    CheckpointAnswer, CheckpointOptions, RecentEntries, make_checkpoint, next_due,
+    CheckpointAnswer, CheckpointOptions, RecentEntries, make_checkpoint, next_due, requests_for,
 };
 use s3mq_clock::monotonic_ns;
 
@@ -72,18 +73,40 @@ pub(crate) struct Checkpointer {
     running: Option<(Checkpoint, JoinHandle<()>)>,
     /// Whether a checkpoint is being made. The task may run a little longer than that, to report it.
     is_busy: Arc<AtomicBool>,
+    /// How many entries the next checkpoint has to fetch from before this producer was opened.
+    earlier_entries: u64,
+    /// Whether a checkpoint was due when the table was opened, as after a producer that was killed.
+    is_overdue: bool,
 }
 
 impl Checkpointer {
     pub(crate) fn new(lake: Lake, options: &ProducerOptions, entries: RecentEntries) -> Self {
-        Self { lake, options: options.clone(), entries, running: None, is_busy: Arc::default() }
+        Self {
+            lake,
+            options: options.clone(),
+            entries,
+            running: None,
+            earlier_entries: 0,
+            is_overdue: false,
+            is_busy: Arc::default(),
+        }
+    }
+
+    /// Notes how far the table's last checkpoint lies back.
+    pub(crate) fn opened(&mut self, tip: Tip) {
+        let last = tip.checkpoint.unwrap_or(tip.version);
+        self.earlier_entries = tip.version.saturating_sub(last);
+        // A checkpoint that became due a moment ago is probably being made.
+        let interval = self.options.checkpoint_interval;
+        self.is_overdue =
+            next_due(last, interval).is_some_and(|due| due.saturating_add(interval / 10) <= tip.version);
     }
 
     /// Starts the checkpoint of `version`, which was just committed, if one is due. Returns at once.
     pub(crate) fn committed(&mut self, version: u64) {
         let due =
             version.checked_sub(1).and_then(|before| next_due(before, self.options.checkpoint_interval));
-        if due != Some(version) {
+        if !std::mem::take(&mut self.is_overdue) && due != Some(version) {
             return;
         }
         let begun = Checkpoint {
@@ -103,7 +126,7 @@ impl Checkpointer {
         let options = CheckpointOptions {
             append_to_existing: self.options.append_to_existing,
             entries: self.entries.take(),
-            ..CheckpointOptions::default()
+            requests_at_once: requests_for(std::mem::take(&mut self.earlier_entries)),
         };
         let (started_ns, started_us) = (monotonic_ns(), begun.started_us);
         let is_busy = self.is_busy.clone();
@@ -127,16 +150,23 @@ impl Checkpointer {
         self.running = Some((begun, task));
     }
 
-    /// Ends the checkpointer once the producer has finished: waits a little for a checkpoint that is still being made.
-    pub(crate) async fn finish(self) {
-        let Some((begun, mut task)) = self.running else {
+    /// Ends the checkpointer once the producer has finished: waits for a checkpoint that is still being made.
+    pub(crate) async fn finish(&mut self) {
+        let Some((begun, mut task)) = self.running.take() else {
             return;
         };
-        if tokio::time::timeout(FINISH_TIMEOUT, &mut task).await.is_err() {
+        let patience = self.options.patience.clone().unwrap_or_else(|| Patience::new(FINISH_TIMEOUT));
+        if patience.wait_for(&mut task).await.is_none() {
             // The checkpoint's thread ends with the checkpoint or with the process, whichever comes first.
             task.abort();
             if task.await.is_err() {
                 let seconds = (self.options.anchor.now_us() - begun.started_us) as f64 / 1e6;
+                if self.options.notices.is_none() {
+                    tracing::warn!(
+                        "the producer of {} closes before its checkpoint is done; the next producer makes it",
+                        self.lake.describe()
+                    );
+                }
                 let outcome = CheckpointOutcome::Abandoned;
                 notify(&self.options.notices, Notice::Checkpoint(Checkpoint { seconds, outcome, ..begun }));
             }

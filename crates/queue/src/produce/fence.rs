@@ -85,7 +85,7 @@ impl Fence {
         let (found, has_unread_versions) =
             (std::mem::take(&mut self.end.found), self.end.has_unread_versions);
         Ok(Fenced {
-            tip: Tip { version, asked },
+            tip: Tip { version, asked, checkpoint: None },
             found,
             has_unread_versions: has_unread_versions || self.end.next < version,
         })

@@ -6,6 +6,7 @@ pub(crate) mod checkpointer;
 pub(crate) mod fence;
 mod group_commit;
 pub(crate) mod notice;
+pub(crate) mod patience;
 pub(crate) mod preload;
 pub(crate) mod producer;
 pub(crate) mod transactional_producer;

@@ -22,6 +22,7 @@ use uuid::Uuid;
 use super::checkpointer::{CheckpointHook, Checkpointer};
 use super::group_commit::{CommittedBy, GroupCommit, KnownTip};
 use super::notice::{Notice, notify};
+use super::patience::Patience;
 use super::upload::{Append, Naming, UploadWindow, store_batch};
 use crate::data::batch::Batch;
 use crate::data::columns::OptionalColumn;
@@ -58,6 +59,8 @@ pub struct ProducerOptions {
     pub notices: Option<mpsc::UnboundedSender<Notice>>,
     /// Whether a [`Fence`](super::fence::Fence) and another epoch may follow a failure.
     pub(crate) may_be_fenced: bool,
+    /// How long closing waits for a checkpoint; `None` for two seconds.
+    pub(crate) patience: Option<Patience>,
 }
 
 impl ProducerOptions {
@@ -86,6 +89,7 @@ impl Default for ProducerOptions {
             append_to_existing: false,
             notices: None,
             may_be_fenced: false,
+            patience: None,
         }
     }
 }
@@ -116,11 +120,15 @@ pub struct Appended {
 pub(crate) struct Tip {
     pub version: u64,
     pub asked: Instant,
+    /// The version of the checkpoint that the table was opened from, or 0; `None` if it is unknown.
+    pub checkpoint: Option<u64>,
 }
 
 impl From<&Opened> for Tip {
     fn from(opened: &Opened) -> Self {
-        Self { version: opened.version, asked: opened.asked }
+        let checkpoint =
+            opened.snapshot.as_ref().map(|table| table.log_segment().checkpoint_version.unwrap_or(0));
+        Self { version: opened.version, asked: opened.asked, checkpoint }
     }
 }
 
@@ -184,7 +192,7 @@ impl Producer {
         let (sender, committing) = watch::channel(0);
         let recent = RecentEntries::new(options.checkpoint_interval);
         let access = Access::to_write(options.schema.as_ref());
-        let pipeline = Pipeline {
+        let mut pipeline = Pipeline {
             lake: lake.clone(),
             by,
             committing: sender,
@@ -197,6 +205,7 @@ impl Producer {
             checkpoints: Checkpointer::new(lake.clone(), &options, recent.clone()),
             options,
         };
+        pipeline.checkpoints.opened(tip);
         let committer = Committer::after(lake.clone(), tip.version, tip.asked)
             .with_access(access)
             .with_recent_entries(recent);

@@ -66,8 +66,9 @@ impl TransactionalProducer {
         Ok(producer)
     }
 
-    async fn open_table(&self) -> Result<Table, CoreError> {
+    async fn open_table(&mut self) -> Result<Table, CoreError> {
         let opened = self.options.open_table(&self.lake).await?;
+        self.checkpoints.opened((&opened).into());
         let committer = Committer::after(self.lake.clone(), opened.version, opened.asked)
             .with_access(Access::to_write(self.options.schema.as_ref()));
         Ok(Table {

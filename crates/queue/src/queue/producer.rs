@@ -17,7 +17,7 @@ use s3mq_clock::{Anchor, monotonic_ns};
 use s3mq_rows::{RowBuilder, Schema};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::{Notify, OwnedMutexGuard, SetOnce};
-use tokio::task::{JoinSet, coop, yield_now};
+use tokio::task::{coop, yield_now};
 
 use self::added_columns::AddedColumns;
 use self::batches::{Batches, Outcome};
@@ -28,10 +28,11 @@ use super::prometheus::{Registration, Registry};
 use super::{Error, ErrorKind, ProducerMetrics};
 use crate::data::batch::Batch;
 use crate::data::rows::leaves;
-use crate::lease::leases_released;
 use crate::log::lake::Lake;
 use crate::produce::batcher::Batcher;
 use crate::produce::cadence::Cadence;
+use crate::produce::patience::Patience;
+use crate::retention::Rounds;
 use crate::storage::Freezes;
 
 /// [`QueueProducer::send_some`] fills a batch in this many parts, so that little of the batch stays unused.
@@ -72,6 +73,7 @@ pub(super) struct MessageCounts {
 
 #[derive(Debug)]
 pub(super) struct Rules {
+    pub patience: Patience,
     pub interval: Duration,
     pub is_in_group: bool,
     pub max_batch_bytes: usize,
@@ -164,11 +166,11 @@ impl QueueProducer {
     /// The most bytes of one message, or of all messages in one call of [`send_all`](Self::send_all).
     pub const MAX_SEND_BYTES: usize = Batch::MAX_BYTES / 2;
 
-    /// Starts the producer's task. The tasks in `background` end with the producer.
+    /// Starts the producer's task. The `rounds` of retention end with the producer.
     pub(super) fn start(
         epochs: Epochs,
         rules: Rules,
-        mut background: JoinSet<()>,
+        rounds: Option<Rounds>,
         registry: &Arc<Registry>,
     ) -> Self {
         let (now_ns, interval_ns) = (monotonic_ns(), rules.interval.as_nanos() as u64);
@@ -209,9 +211,8 @@ impl QueueProducer {
         let running = Running(shared.clone());
         tokio::spawn(async move {
             let outcome = running.0.run(epochs).await;
-            if !background.is_empty() {
-                background.shutdown().await;
-                leases_released().await;
+            if let Some(rounds) = rounds {
+                rounds.end(outcome.is_ok().then_some(&running.0.rules.patience)).await;
             }
             running.0.end(outcome);
         });
@@ -371,10 +372,17 @@ impl QueueProducer {
     }
 
     /// Commits what was sent and the end of the stream, and checks that the log still has them. Takes no more messages.
-    /// Fails if any message has failed, also one that a flush has reported.
+    /// Fails if any message has failed, also one that a flush has reported. It also waits up to 30 s for a checkpoint or
+    /// a round of retention that is due.
     pub async fn close(&self) -> Result<(), Error> {
         self.0.close();
         self.0.outcome.wait().await.clone()
+    }
+
+    /// Limits how long from now `close` waits for a checkpoint or a round of retention.
+    #[doc(hidden)]
+    pub fn end_upkeep_within(&self, time: Duration) {
+        self.0.rules.patience.end_within(time);
     }
 
     /// Waits until the producer has failed or is closed, and returns the error that [`send`](Self::send) then returns.

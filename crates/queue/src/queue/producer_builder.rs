@@ -1,11 +1,10 @@
-//! The options of a producer, and its retention.
+//! The options of a producer.
 
 mod table;
 
 use std::time::Duration;
 
 use s3mq_rows::Schema;
-use tokio::task::JoinSet;
 
 use super::producer::{Epochs, QueueProducer, Rules};
 use super::{Error, ErrorKind, Queue, check_duration};
@@ -14,8 +13,9 @@ use crate::data::parquet_file::{DataCompression, DataEncoding};
 use crate::error::CoreError;
 use crate::log::lake::Lake;
 use crate::produce::cadence::Cadence;
+use crate::produce::patience::Patience;
 use crate::produce::producer::{ProducerOptions, Tip};
-use crate::retention::{RetentionOptions, maintain};
+use crate::retention::{RetentionOptions, Rounds};
 use crate::storage::Needs;
 use crate::table::access::is_append_only;
 use crate::table::open::Opened;
@@ -23,6 +23,9 @@ use crate::table::ownership::check_writable;
 
 /// The id that marks real messages: `s3mq consumer` looks for no due times in them, and a bench never deletes them.
 pub(super) const DEFAULT_PRODUCER_ID: i32 = -1;
+
+/// How long closing waits for a checkpoint or a round of retention.
+const CLOSING_PATIENCE: Duration = Duration::from_secs(30);
 
 /// The options of a [`QueueProducer`]. Their defaults are those of `s3mq bench` with one producer.
 #[derive(Clone, Debug)]
@@ -91,8 +94,10 @@ impl ProducerBuilder {
     }
 
     /// Expires the table's messages that are older than this, at least 10 s. By default nothing expires. A
-    /// round of retention runs 5 s after the start, and then every tenth of this time, between 5 s and an
-    /// hour. Only one producer of a table needs this option. Opening fails if the table is append-only, or
+    /// round of retention runs every tenth of this time, between 5 s and an hour. If a round is overdue, it runs 5 s
+    /// after the start, or else when the producer closes, which then waits for up to 30 s.
+    ///
+    /// Only one producer of a table needs this option. Opening fails if the table is append-only, or
     /// s3mq didn't create it.
     pub fn retention(self, retention: Duration) -> Self {
         Self { retention: Some(retention), ..self }
@@ -187,10 +192,12 @@ impl ProducerBuilder {
         if self.keys == Some(true) && !has_keys {
             return Err(Error::no_keys(&lake));
         }
+        let patience = Patience::new(CLOSING_PATIENCE);
         let options = ProducerOptions {
             columns: Vec::from_iter(has_keys.then_some(OptionalColumn::Key)),
             schema: schema.clone(),
             group_commit: self.group_commit.then_some(interval),
+            patience: Some(patience.clone()),
             ..self.options.clone()
         };
         let retention = self.retention.map(|retention| RetentionOptions {
@@ -201,8 +208,9 @@ impl ProducerBuilder {
             keep_unacknowledged: self.keep_unacknowledged,
             clear_append_only: false,
         });
-        let background = JoinSet::from_iter(retention.map(|options| retain(lake.clone(), options, interval)));
+        let rounds = retention.map(|options| Rounds::start(&lake, &opened, options, interval));
         let rules = Rules {
+            patience,
             interval,
             is_in_group: self.group_commit,
             max_batch_bytes: self.max_batch_bytes,
@@ -213,7 +221,7 @@ impl ProducerBuilder {
             lake,
         };
         let epochs = Epochs { options, tip: Tip::from(&opened) };
-        Ok(QueueProducer::start(epochs, rules, background, &self.queue.registry))
+        Ok(QueueProducer::start(epochs, rules, rounds, &self.queue.registry))
     }
 
     fn check(&self) -> Result<(), Error> {
@@ -249,63 +257,4 @@ async fn check_expirable(lake: &Lake, opened: &Opened) -> Result<(), Error> {
     };
     let message = format!("cannot expire messages of the table at {}: {problem}", lake.describe());
     Err(Error::new(ErrorKind::Unsupported, message))
-}
-
-/// The shortest pause between two rounds of retention.
-const MIN_PAUSE: Duration = Duration::from_secs(5);
-/// The shortest pause to which compaction may speed up the rounds, since each round makes a checkpoint and
-/// lists the table.
-const MIN_PAUSE_TO_COMPACT: Duration = Duration::from_secs(60);
-/// The pause for compaction is also at least this multiple of the last round's duration, since checkpoints
-/// grow with each removed file.
-const PAUSE_IN_ROUNDS: u32 = 20;
-
-impl RetentionOptions {
-    /// How long a data file is kept by default after it has left the table.
-    pub const DELETED_FILE_RETENTION: Duration = Duration::from_secs(86_400);
-
-    /// The pause between two rounds beside a producer.
-    pub fn pause_for(retention: Duration) -> Duration {
-        (retention / 10).clamp(MIN_PAUSE, Duration::from_secs(3600))
-    }
-}
-
-/// The pause after a round that `took` so long, beside a producer with this commit interval.
-fn pause(options: &RetentionOptions, interval: Duration, took: Duration) -> Duration {
-    let until_enough_files = interval.saturating_mul(options.files_a_commit as u32);
-    let to_compact = until_enough_files.max(MIN_PAUSE_TO_COMPACT).max(took * PAUSE_IN_ROUNDS);
-    let pause = RetentionOptions::pause_for(options.retention);
-    if options.compact { pause.min(to_compact) } else { pause }
-}
-
-/// Maintains the table until the future is dropped. After a round that failed, the next one has more to do.
-async fn retain(lake: Lake, options: RetentionOptions, interval: Duration) {
-    // The first round comes early: a producer may never live for a whole pause.
-    tokio::time::sleep(MIN_PAUSE).await;
-    loop {
-        let began = tokio::time::Instant::now();
-        if let Err(error) = maintain(&lake, &options).await {
-            tracing::warn!("a round of retention failed: {error}");
-        }
-        tokio::time::sleep(pause(&options, interval, began.elapsed())).await;
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn rounds_that_compact_come_less_often_as_they_take_longer() {
-        let options = RetentionOptions {
-            retention: Duration::from_secs(86_400),
-            deleted_file_retention: RetentionOptions::DELETED_FILE_RETENTION,
-            compact: true,
-            files_a_commit: RetentionOptions::FILES_A_COMMIT,
-            keep_unacknowledged: false,
-            clear_append_only: false,
-        };
-        let after = |seconds| pause(&options, Duration::from_millis(100), Duration::from_secs(seconds));
-        assert_eq!([1, 60, 600].map(|seconds| after(seconds).as_secs()), [100, 1_200, 3_600]);
-    }
 }

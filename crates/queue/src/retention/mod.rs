@@ -14,6 +14,7 @@ mod change;
 mod commit_order;
 mod compaction;
 mod log_cleanup;
+mod rounds;
 mod table_files;
 mod unacknowledged;
 mod vacuum;
@@ -27,6 +28,7 @@ use serde::{Deserialize, Serialize};
 use self::append_only::open_for_removal;
 use self::change::expire;
 use self::compaction::compact;
+pub(crate) use self::rounds::Rounds;
 use self::table_files::TableFiles;
 use self::vacuum::StoredFiles;
 use crate::error::CoreError;
@@ -35,7 +37,7 @@ use crate::log::lake::Lake;
 use crate::storage::Requests;
 use crate::table::access::Access;
 use crate::table::checkpoint::{
-    CheckpointOptions, last_checkpoint, make_checkpoint, make_checkpoint_without,
+    CheckpointOptions, last_checkpoint, make_checkpoint, make_checkpoint_without, requests_for,
 };
 use crate::table::commit::Committer;
 use crate::table::key_forms::MAINTAINER;
@@ -93,11 +95,6 @@ pub struct Maintained {
 /// How long the lease is held without a renewal.
 const LEASE: Duration = Duration::from_secs(30);
 
-/// A round's checkpoint reads the entries since the last one. It uses one connection for this many entries,
-/// so that a small checkpoint doesn't slow down concurrent commits.
-const ENTRIES_A_CONNECTION: u64 = 64;
-const MAX_CONNECTIONS: u64 = 128;
-
 /// Does one round of retention on a table that s3mq created.
 pub(crate) fn maintain<'a>(
     lake: &'a Lake,
@@ -140,7 +137,7 @@ async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, Co
     let opened = open_for_removal(lake, options.clear_append_only).await?;
     // Later rounds clean the log up to this checkpoint, and this round reads the table's files from it.
     let entries = opened.version.saturating_sub(last_checkpoint(lake).await?.unwrap_or(0));
-    let requests_at_once = (entries / ENTRIES_A_CONNECTION).clamp(1, MAX_CONNECTIONS) as usize;
+    let requests_at_once = requests_for(entries);
     let making = CheckpointOptions { requests_at_once, ..CheckpointOptions::default() };
     let listed = stored.clone();
     let is_deleted = Box::new(move |path: &str, removed_ms| listed.is_deleted(path, removed_ms));

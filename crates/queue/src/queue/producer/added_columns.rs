@@ -81,7 +81,7 @@ impl Reader {
         let (asked, before) = (Instant::now(), known_schema());
         let log = Committer::after(lake.clone(), self.tip.version.max(committed), self.tip.asked);
         match log.with_access(Access::Maintain).find_tip().await {
-            Ok(version) => self.tip = Tip { version, asked },
+            Ok(version) => self.tip = Tip { version, asked, checkpoint: None },
             // The next commit runs into a lasting error too, and reports it.
             Err(error) => tracing::debug!("the log could not be read for added columns: {error}"),
         }

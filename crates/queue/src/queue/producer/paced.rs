@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, SetOnce, watch};
-use tokio::task::JoinSet;
 
 use super::{Epochs, Outcome, QueueProducer, Rules};
 use crate::data::batch::Batch;
 use crate::data::columns::OptionalColumn;
 use crate::log::entry::ProducerEpoch;
 use crate::produce::cadence::Cadence;
+use crate::produce::patience::Patience;
 use crate::produce::producer::{Appended, ProducerOptions, Tip};
 use crate::queue::{Error, Queue};
 
@@ -49,6 +49,7 @@ impl PacedProducer {
         let lake = queue.lake.bound();
         let opened = options.open_table(&lake).await?;
         let rules = Rules {
+            patience: Patience::new(Duration::ZERO),
             interval,
             is_in_group: options.group_commit.is_some(),
             max_batch_bytes: Cadence::MAX_BATCH_BYTES,
@@ -59,7 +60,7 @@ impl PacedProducer {
             lake,
         };
         let epochs = Epochs { options, tip: Tip::from(&opened) };
-        let producer = QueueProducer::start(epochs, rules, JoinSet::new(), &queue.registry);
+        let producer = QueueProducer::start(epochs, rules, None, &queue.registry);
         let (epoch, far_enough) = unless_failed(&producer, producer.0.epoch.started.wait()).await?.clone();
         let has_collided = producer.0.state.lock().batcher.has_collided.clone();
         Ok(Self { producer, epoch, cold_open: opened.took, far_enough, has_collided })

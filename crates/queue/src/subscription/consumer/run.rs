@@ -313,7 +313,9 @@ impl Subscription {
             }
             Ok(())
         };
-        shared.owner.lease.last_writes(writes).await
+        shared.owner.lease.last_writes(writes).await?;
+        shared.dead_letters.finish_checkpoint().await;
+        Ok(())
     }
 
     async fn add_last_dead_letters(&mut self) -> Result<(), CoreError> {

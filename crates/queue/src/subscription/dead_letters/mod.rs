@@ -84,6 +84,13 @@ impl DeadLetters {
         Ok(())
     }
 
+    /// Waits for a checkpoint of the table that is being made.
+    pub(super) async fn finish_checkpoint(&self) {
+        if let Ok(mut table) = self.table.try_lock() {
+            table.checkpoints.finish().await;
+        }
+    }
+
     /// Returns how many of the first `max` runs go into the next commit, and their unacknowledged messages.
     fn next_commit(&self, max: usize) -> (usize, Vec<Dead>) {
         let (waiting, schedule) = (self.waiting.lock(), self.owner.schedule.lock());

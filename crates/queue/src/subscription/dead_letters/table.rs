@@ -97,7 +97,7 @@ pub(super) struct Table {
     subscription: SubscriptionName,
     /// The table is opened with the first dead letter.
     opened: Option<Opened>,
-    checkpoints: Checkpointer,
+    pub(super) checkpoints: Checkpointer,
 }
 
 impl Table {
@@ -152,11 +152,12 @@ impl Table {
         }
     }
 
-    async fn open(&self, names: Names, known_from: Position) -> Result<Opened, CoreError> {
+    async fn open(&mut self, names: Names, known_from: Position) -> Result<Opened, CoreError> {
         let columns = [&[(KEY, "string")][..], &DEAD_LETTER].concat();
         create_if_absent(&self.lake, NewTable::Bytes(&columns), false).await?;
         let (keeping, wanted) = (self.lake.keeping_log(), names.clone());
         let table = open_for_writing(&keeping, &[], false).await?;
+        self.checkpoints.opened((&table).into());
         let is_wanted = move |app_id: &str| wanted.position(app_id) >= Some(known_from);
         let found = find_transactions(&keeping, table.version, usize::MAX, is_wanted).await?;
         let letters = found.keys().filter_map(|app_id| names.position(app_id)).collect();

@@ -43,6 +43,11 @@ impl Default for CheckpointOptions {
     }
 }
 
+/// How many GETs a checkpoint sends at once to fetch this many entries. A small one then doesn't slow down commits.
+pub(crate) fn requests_for(entries: u64) -> usize {
+    (entries / 64).clamp(1, 128) as usize
+}
+
 /// The version that `_last_checkpoint` names.
 pub(crate) async fn last_checkpoint(lake: &Lake) -> Result<Option<u64>, CoreError> {
     let last = lake.read_file_twice(&lake.prefix().child("_delta_log").join(LAST_CHECKPOINT)).await?;

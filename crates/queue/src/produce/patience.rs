@@ -1,0 +1,41 @@
+//! How long a producer that closes waits for its table's upkeep: a checkpoint, or a round of retention.
+
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout_at};
+
+/// Clones share one deadline.
+#[derive(Clone, Debug)]
+pub(crate) struct Patience {
+    limit: Duration,
+    deadline: watch::Sender<Option<Instant>>,
+}
+
+impl Patience {
+    pub(crate) fn new(limit: Duration) -> Self {
+        Self { limit, deadline: watch::Sender::new(None) }
+    }
+
+    /// Ends all waits after `time` at the latest.
+    pub(crate) fn end_within(&self, time: Duration) {
+        let end = Instant::now().checked_add(time);
+        self.deadline.send_modify(|deadline| *deadline = deadline.iter().copied().chain(end).min());
+    }
+
+    /// Returns `None` if the patience ends before the work does.
+    pub(crate) async fn wait_for<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        self.end_within(self.limit);
+        let mut deadline = self.deadline.subscribe();
+        let over = async {
+            while let Some(end) = { *deadline.borrow_and_update() }
+                && timeout_at(end, deadline.changed()).await.is_ok()
+            {}
+        };
+        tokio::select! {
+            biased;
+            done = work => Some(done),
+            () = over => None,
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! The rounds of retention beside a producer.
+
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{RetentionOptions, maintain};
+use crate::lease::{LeaseObject, leases_released};
+use crate::log::lake::Lake;
+use crate::produce::patience::Patience;
+use crate::table::key_forms::MAINTAINER;
+use crate::table::open::Opened;
+
+/// The shortest pause between two rounds of retention.
+const MIN_PAUSE: Duration = Duration::from_secs(5);
+/// The shortest pause to which compaction may speed up the rounds, since each round makes a checkpoint and
+/// lists the table.
+const MIN_PAUSE_TO_COMPACT: Duration = Duration::from_secs(60);
+/// The pause for compaction is also at least this multiple of the last round's duration, since checkpoints
+/// grow with each removed file.
+const PAUSE_IN_ROUNDS: u32 = 20;
+
+impl RetentionOptions {
+    /// How long a data file is kept by default after it has left the table.
+    pub const DELETED_FILE_RETENTION: Duration = Duration::from_secs(86_400);
+
+    /// The pause between two rounds beside a producer.
+    pub fn pause_for(retention: Duration) -> Duration {
+        (retention / 10).clamp(MIN_PAUSE, Duration::from_secs(3600))
+    }
+}
+
+/// The pause after a round that `took` so long, beside a producer with this commit interval.
+fn pause(options: &RetentionOptions, interval: Duration, took: Duration) -> Duration {
+    let until_enough_files = interval.saturating_mul(options.files_a_commit as u32);
+    let to_compact = until_enough_files.max(MIN_PAUSE_TO_COMPACT).max(took * PAUSE_IN_ROUNDS);
+    let pause = RetentionOptions::pause_for(options.retention);
+    if options.compact { pause.min(to_compact) } else { pause }
+}
+
+/// Maintains a table until it is ended or dropped.
+pub(crate) struct Rounds {
+    place: String,
+    task: JoinSet<()>,
+    closing: oneshot::Sender<()>,
+    /// Closed once no round is overdue any more.
+    caught_up: oneshot::Receiver<()>,
+}
+
+impl Rounds {
+    pub(crate) fn start(lake: &Lake, table: &Opened, options: RetentionOptions, interval: Duration) -> Self {
+        let ((closing, closes), (catching_up, caught_up)) = (oneshot::channel(), oneshot::channel());
+        let (place, lake, is_new) = (lake.describe(), lake.clone(), table.version == 0);
+        let task = JoinSet::from_iter([async move {
+            if timeout(MIN_PAUSE, closes).await.is_ok() && is_new {
+                return;
+            }
+            let left = since_last_round(&lake)
+                .await
+                .and_then(|age| pause(&options, interval, Duration::ZERO).checked_sub(age));
+            let mut next = match left {
+                Some(left) => left,
+                None => run_round(&lake, &options, interval).await,
+            };
+            drop(catching_up);
+            loop {
+                sleep(next).await;
+                next = run_round(&lake, &options, interval).await;
+            }
+        }]);
+        Self { place, task, closing, caught_up }
+    }
+
+    /// Finishes a round that was overdue, since the table's producers may all be as short-lived as this one.
+    pub(crate) async fn end(mut self, patience: Option<&Patience>) {
+        if let Some(patience) = patience {
+            let _ = self.closing.send(());
+            if patience.wait_for(self.caught_up).await.is_none() {
+                tracing::warn!(
+                    "the producer of {} closes before its round of retention is done; run `s3mq maintain`",
+                    self.place
+                );
+            }
+        }
+        self.task.shutdown().await;
+        leases_released().await;
+    }
+}
+
+/// The time since any process last worked on a round; `None` if none has, or if it was killed in the round.
+async fn since_last_round(lake: &Lake) -> Option<Duration> {
+    let lease = LeaseObject::<()>::new(lake.store(), lake.prefix().join(MAINTAINER));
+    let (record, version) = lease.read_once().await.ok()??;
+    (record.holder.is_none() || version.age <= record.duration()).then_some(version.age)
+}
+
+/// Returns the pause after the round. After a round that failed, the next one has more to do.
+async fn run_round(lake: &Lake, options: &RetentionOptions, interval: Duration) -> Duration {
+    let began = Instant::now();
+    if let Err(error) = maintain(lake, options).await {
+        tracing::warn!("a round of retention failed: {error}");
+    }
+    pause(options, interval, began.elapsed())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rounds_that_compact_come_less_often_as_they_take_longer() {
+        let options = RetentionOptions {
+            retention: Duration::from_secs(86_400),
+            deleted_file_retention: RetentionOptions::DELETED_FILE_RETENTION,
+            compact: true,
+            files_a_commit: RetentionOptions::FILES_A_COMMIT,
+            keep_unacknowledged: false,
+            clear_append_only: false,
+        };
+        let after = |seconds| pause(&options, Duration::from_millis(100), Duration::from_secs(seconds));
+        assert_eq!([1, 60, 600].map(|seconds| after(seconds).as_secs()), [100, 1_200, 3_600]);
+    }
+}
