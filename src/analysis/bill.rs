@@ -12,10 +12,12 @@ use crate::model::units::{Rate, Seconds};
 use s3mq_queue::{IDLE_LIST_INTERVAL, RetentionOptions};
 
 /// The approximate bytes in a checkpoint for each live data file, and for each removed file. Group commit has longer names.
-const FILE_BYTES: [f64; 2] = [90.0, 60.0];
-const GROUP_FILE_BYTES: [f64; 2] = [210.0, 180.0];
-/// How long checkpoints name a removed file: the table's `delta.deletedFileRetentionDuration`.
-const REMOVED_FILE_SECONDS: f64 = 7.0 * 86_400.0;
+const FILE_BYTES: [f64; 2] = [22.0, 16.0];
+const GROUP_FILE_BYTES: [f64; 2] = [34.0, 27.0];
+/// The share of their size that statistics have in a compressed checkpoint.
+const STATISTICS_SHARE: f64 = 0.2;
+/// How long checkpoints name a removed file: until a round of retention has deleted it.
+const REMOVED_FILE_SECONDS: f64 = RetentionOptions::DELETED_FILE_RETENTION.as_secs_f64();
 /// Producers' checkpoints are at least this share of the table's versions apart.
 const CHECKPOINT_GROWTH: f64 = 0.05;
 
@@ -126,7 +128,7 @@ impl Deployment {
 
     fn file_bytes(&self) -> [f64; 2] {
         let [live, removed] = if self.is_group { GROUP_FILE_BYTES } else { FILE_BYTES };
-        [live + self.statistics_bytes(), removed]
+        [live + STATISTICS_SHARE * self.statistics_bytes(), removed]
     }
 
     /// The size of one checkpoint of each table, together.
@@ -217,7 +219,7 @@ mod tests {
         // Together, checkpoints that grow by a twentieth are about 21 times as large as the last.
         let last = 2.0 * MONTH_SECONDS * FILE_BYTES[0] / GIGABYTE;
         assert!((19.0..22.0).contains(&((gib("") - entries) / last)), "{}", gib(""));
-        let hourly = 168.0 * 2.0 * 7.0 * 86_400.0 * (FILE_BYTES[0] + FILE_BYTES[1]) / GIGABYTE;
+        let hourly = 168.0 * 2.0 * 86_400.0 * (7.0 * FILE_BYTES[0] + FILE_BYTES[1]) / GIGABYTE;
         assert!((gib("--retention 7d") - entries * 168.0 / 730.0 - hourly).abs() < 1e-6);
     }
 
@@ -227,7 +229,7 @@ mod tests {
         let rows = Deployment { rows: Some(rows_of("id", false)), ..bytes.clone() };
         let traffic = Traffic { files: Stored { bytes: 0.0, objects: 1.0 }, ..Traffic::default() };
         let more = rows.checkpoints(&traffic).bytes - bytes.checkpoints(&traffic).bytes;
-        assert_eq!(more, 24.0 * 86_400.0 * 500.0);
+        assert_eq!(more, 24.0 * 86_400.0 * 100.0);
     }
 
     #[s3mq_testkit::test]

@@ -347,7 +347,7 @@ fn markdown_has_what_the_short_answer_leaves_out() {
     let (short, long) = (within_limits(&answer), markdown::render_results(&study, &answer));
     assert!(short.contains(" bytes, commit interval 100 ms, Kafka's linger 5 ms."), "{short}");
     for words in
-        ["those of 250,000 messages/s", "4.10 TiB", "log age:", "commits found: 966", "Measured on MinIO"]
+        ["those of 250,000 messages/s", "4.09 TiB", "log age:", "commits found: 966", "Measured on MinIO"]
     {
         assert!(long.contains(words) && !short.contains(words), "{words}: {long}");
     }

@@ -5,21 +5,18 @@ use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
 use arrow_array::{Array, BooleanArray, RecordBatch};
 use arrow_select::filter::filter_record_batch;
-use delta_kernel::engine::arrow_data::{ArrowEngineData, EngineDataArrowExt};
+use delta_kernel::engine::arrow_data::EngineDataArrowExt;
 use delta_kernel::{DeltaResult, EngineData};
 
 /// Whether the store no longer has a file, given its path in the log and when it left the table, in Unix milliseconds.
 pub(crate) type IsDeleted = Box<dyn Fn(&str, i64) -> bool + Send + Sync>;
 
-pub(super) fn leave_out(
-    actions: Box<dyn EngineData>,
-    is_deleted: &IsDeleted,
-) -> DeltaResult<Box<dyn EngineData>> {
+pub(super) fn leave_out(actions: Box<dyn EngineData>, is_deleted: &IsDeleted) -> DeltaResult<RecordBatch> {
     let mut actions = actions.try_into_record_batch()?;
     if let Some(kept) = kept_rows(&actions, is_deleted) {
         actions = filter_record_batch(&actions, &kept)?;
     }
-    Ok(Box::new(ArrowEngineData::new(actions)))
+    Ok(actions)
 }
 
 /// `None` if no action is a `remove`.

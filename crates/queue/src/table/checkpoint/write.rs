@@ -1,15 +1,18 @@
 //! Making one checkpoint.
 
 use std::error::Error;
-use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
-use std::sync::{Arc, OnceLock};
-use std::{io, iter};
+use std::io;
+use std::sync::Arc;
 
+use arrow_array::RecordBatch;
 use delta_kernel::checkpoint::LastCheckpointHintStats;
 use delta_kernel::{Engine, SnapshotRef};
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
 use object_store::ObjectMeta;
+use parquet::arrow::arrow_writer::{ArrowWriter, ArrowWriterOptions};
+use parquet::basic::Compression;
+use parquet::file::properties::WriterProperties;
 use s3mq_seam::{block_on, spawn_blocking};
 use serde_json::json;
 use tokio::sync::{mpsc, oneshot};
@@ -201,44 +204,35 @@ fn write_counted(
     let base = block_on(Base::read(entries, lake, snapshot.log_segment()))?;
     let writer = snapshot.create_checkpoint_writer(engine)?;
     let data = writer.checkpoint_data(engine)?;
-    let (counted, problem) = (data.state(), Arc::new(OnceLock::new()));
-    let compare = {
-        let (entries, written, problem) = (entries.clone(), data.state(), problem.clone());
-        move || {
-            let written = usize::try_from(written.add_actions_count()).unwrap_or_default();
-            let detail = match entries.data_files(&base, version) {
-                Ok(expected) if expected == written => return None,
-                Ok(expected) => format!("it would have {written} of the table's {expected} data files"),
-                Err(detail) => format!("its data files can't be counted: {detail}"),
-            };
-            let _ = problem.set(detail.clone());
-            Some(Err(delta_kernel::Error::generic(detail)))
-        }
-    };
-    let actions = Arc::new(AtomicI64::new(0));
-    let written = actions.clone();
-    let batches = data.map(move |batch| {
+    let (counted, mut file, mut actions) = (data.state(), None, 0);
+    for batch in data {
         let batch = leave_out(batch?.apply_selection_vector()?, &is_deleted)?;
-        written.fetch_add(batch.len() as i64, Relaxed);
-        Ok(batch)
-    });
-    // The counts are compared after all entries were read and before the file is finished: if they differ, no file appears.
-    let batches = Box::new(batches.chain(iter::once_with(compare).flatten()));
-    let path = writer.checkpoint_path()?;
-    if let Err(error) = engine.parquet_handler().write_parquet_file(path.clone(), batches) {
-        let Some(detail) = problem.get() else { return Err(error.into()) };
-        return Err(lake.cannot("checkpoint", format!("{detail}; nothing was written")).into());
+        actions += batch.num_rows() as i64;
+        match &mut file {
+            Some(file) => file,
+            None => file.insert(new_file(&batch)?),
+        }
+        .write(&batch)?;
     }
-    let size_bytes = engine.storage_handler().head(&path)?.size;
+    let refused = |detail: String| lake.cannot("checkpoint", format!("{detail}; nothing was written"));
+    let expected = entries
+        .data_files(&base, version)
+        .map_err(|detail| refused(format!("its data files can't be counted: {detail}")))?;
+    let files = counted.add_actions_count();
+    if files != expected as i64 {
+        return Err(refused(format!("it would have {files} of the table's {expected} data files")).into());
+    }
+    let body = file.ok_or("the table has no actions")?.into_inner()?;
+    let size_bytes = body.len() as u64;
+    block_on(lake.write_file(&format!("_delta_log/{}", checkpoint_name(version)), body.into()))?;
     let counted = Arc::into_inner(counted)
         .ok_or_else(|| delta_kernel::Error::generic("the checkpoint's data is still being read"))?;
-    let actions = actions.load(Relaxed);
+
     if actions == counted.actions_count() {
         let stats = LastCheckpointHintStats::from_reconciliation_state(counted, size_bytes, 0)?;
         return Ok(writer.finalize(engine, &stats)?);
     }
     // The kernel's `_last_checkpoint` would count the actions that were left out.
-    let files = counted.add_actions_count();
     let hint =
         json!({ "version": version, "size": actions, "sizeInBytes": size_bytes, "numOfAddFiles": files });
     block_on(async {
@@ -247,6 +241,14 @@ fn write_counted(
         }
         Ok(())
     })
+}
+
+/// A compressed file for actions like these. The kernel's own writer can't compress.
+fn new_file(actions: &RecordBatch) -> parquet::errors::Result<ArrowWriter<Vec<u8>>> {
+    let properties =
+        WriterProperties::builder().set_compression(Compression::ZSTD(Default::default())).build();
+    let options = ArrowWriterOptions::new().with_properties(properties).with_skip_arrow_metadata(true);
+    ArrowWriter::try_new_with_options(Vec::new(), actions.schema(), options)
 }
 
 /// Why the checkpoint failed, if `version` doesn't exist. The kernel's own error doesn't make that clear.
