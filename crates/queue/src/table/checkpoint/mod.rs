@@ -6,6 +6,7 @@
 
 mod data_files;
 mod deleted_files;
+mod durations;
 mod recent_entries;
 mod write;
 

@@ -19,6 +19,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::data_files::{Base, EntriesRead};
 use super::deleted_files::{IsDeleted, leave_out};
+use super::durations::respelled;
 use super::{CheckpointAnswer, CheckpointOptions, last_checkpoint};
 use crate::error::CoreError;
 use crate::log::file_names::checkpoint_name;
@@ -202,7 +203,7 @@ fn write_counted(
 ) -> Result<(), AnyError> {
     let version = snapshot.version();
     let base = block_on(Base::read(entries, lake, snapshot.log_segment()))?;
-    let writer = snapshot.create_checkpoint_writer(engine)?;
+    let writer = respelled(snapshot)?.create_checkpoint_writer(engine)?;
     let data = writer.checkpoint_data(engine)?;
     let (counted, mut file, mut actions) = (data.state(), None, 0);
     for batch in data {
