@@ -494,6 +494,7 @@ pub(crate) fn commit_of_expired(commit_id: Uuid, now_ms: i64, files: &[&LiveFile
 /// A file that a compaction adds: a merged one, or one that the table has already.
 #[derive(Debug)]
 pub(crate) struct CompactedFile {
+    pub is_new: bool,
     pub path: String,
     pub size: u64,
     pub rows: u64,
@@ -509,11 +510,13 @@ pub(crate) fn commit_of_compaction(
     added: &[CompactedFile],
     first_ms: i64,
 ) -> Vec<u8> {
-    let mut info = commit_info("OPTIMIZE", commit_id, now_ms);
+    // Delta's kernels take each `add` of an OPTIMIZE for one more file, and write that count into checksums.
+    let operation = if added.iter().all(|file| file.is_new) { "OPTIMIZE" } else { "COMPACT AND REORDER" };
+    let mut info = commit_info(operation, commit_id, now_ms);
     info["isBlindAppend"] = json!(false);
     let mut lines = Vec::with_capacity(256 * (removed.len() + added.len() + 1));
     push_line(&mut lines, &json!({ "commitInfo": info }));
-    for (ms, CompactedFile { path, size, rows, stats }) in (first_ms..).zip(added) {
+    for (ms, CompactedFile { path, size, rows, stats, .. }) in (first_ms..).zip(added) {
         push_line(&mut lines, &add_action(path, *size, stats_or_count(stats.as_deref(), *rows), ms, false));
     }
     removed.iter().for_each(|file| push_line(&mut lines, &file.remove(now_ms, false)));

@@ -184,7 +184,13 @@ async fn merge<'a>(
             let (path, size) = (name(random::id()), body.len() as u64);
             lake.write_file(&path, body).await?;
             removed.extend(&files);
-            Ok(vec![CompactedFile { path, size, rows: files.into_iter().map(rows).sum(), stats }])
+            Ok(vec![CompactedFile {
+                is_new: true,
+                path,
+                size,
+                rows: files.into_iter().map(rows).sum(),
+                stats,
+            }])
         }
         Err(problem) => {
             tracing::warn!("{} data files of {} stay as they are: {problem}", files.len(), lake.describe());
@@ -194,7 +200,7 @@ async fn merge<'a>(
 }
 
 fn unchanged(batch: &LiveFile, stats: Option<String>) -> CompactedFile {
-    CompactedFile { path: batch.path.clone(), size: batch.size, rows: rows(batch), stats }
+    CompactedFile { is_new: false, path: batch.path.clone(), size: batch.size, rows: rows(batch), stats }
 }
 
 fn rows(batch: &LiveFile) -> u64 {

@@ -203,6 +203,9 @@ fn files_that_are_large_or_unreadable_keep_their_place_among_the_merged_ones() {
         let from = |id| json!({ "id": id });
         assert_eq!(latest_bounds(&lake).await, [from(0), from(2), from(3), Value::Null, from(5)]);
         assert_eq!(live_files(&lake, 10).await.unwrap()[1].path, before[2].path, "it isn't copied");
+        let operations = [9, 10].map(|version| lake.read_entry(version));
+        let entries = futures::future::try_join_all(operations).await.unwrap();
+        assert!(format!("{entries:?}").contains("COMPACT AND REORDER"), "checksums would count it twice");
         assert_eq!(live_files(&lake, 8).await.unwrap(), before, "a snapshot that was begun stays as it is");
         assert_snapshot_is_as_released(&lake).await;
         vacuum(&bucket, &lake).await;
