@@ -27,7 +27,7 @@ use crate::error::CoreError;
 use crate::log::cleaned::held_no_message;
 use crate::log::entry::{Add, EndOfStream, Entry};
 use crate::log::lake::Lake;
-use crate::table::live_files::timed_live_files;
+use crate::table::live_files::{Order, timed_live_files};
 use crate::table::open::open;
 use crate::table::reading::Reading;
 use crate::table::replay::Replay;
@@ -53,6 +53,8 @@ pub struct ConsumerOptions {
     pub start: Start,
     /// Whether to begin with the rows that the table has at `start`, instead of those that the version adds.
     pub from_snapshot: bool,
+    /// The order of a snapshot that was begun before.
+    pub(crate) resumed_order: Option<Order>,
     /// Whether to deliver the ends of streams that precede the snapshot. Finding them takes a GET for each version in the
     /// log.
     pub with_earlier_ends: bool,
@@ -74,6 +76,7 @@ impl Default for ConsumerOptions {
         Self {
             start: Start::default(),
             from_snapshot: false,
+            resumed_order: None,
             with_earlier_ends: true,
             poll: Poll::Adaptive { expected: Duration::from_secs(1) },
             max_inflight_messages: 2_000_000,
@@ -242,9 +245,17 @@ impl Consumer {
             }
             _ => None,
         };
-        let (first, next_entry) = match snapshot {
-            Some((version, _)) => (Position::of_snapshot(version), version + 1),
-            None => (Position::of_version(first_version), first_version),
+        let (first, next_entry, snapshot) = match snapshot {
+            Some((version, history)) => {
+                let files = timed_live_files(lake, version).await?;
+                let order = options.resumed_order.unwrap_or_else(|| Order::for_new(&files));
+                (
+                    Position::of_snapshot(version, order),
+                    version + 1,
+                    Some(Snapshot { files: order.sort(files), ends: history.ends }),
+                )
+            }
+            None => (Position::of_version(first_version), first_version, None),
         };
         let is_cut = options.start == Start::Earliest && oldest > 0 && snapshot.is_none();
         let missing_history = is_cut.then(|| 0..=oldest - 1);
@@ -444,11 +455,17 @@ struct Follower {
     coming: mpsc::Sender<Next>,
 }
 
+/// The data files of a snapshot with their times, and the streams that ended before it.
+struct Snapshot {
+    files: Vec<(i64, Add)>,
+    ends: Vec<EndOfStream>,
+}
+
 type Sent = Result<(), mpsc::error::SendError<Next>>;
 
 impl Follower {
     /// `keeping` has the entries that were read to open the table.
-    async fn run(mut self, keeping: Lake, first: Position, snapshot: Option<(u64, History)>) {
+    async fn run(mut self, keeping: Lake, first: Position, snapshot: Option<Snapshot>) {
         // The first entry of a log has its schema.
         if let Some(replay) = self.replay.as_mut().filter(|_| first != Position::of_version(0))
             && let Err(error) = Box::pin(replay.begin(&keeping, first.version)).await
@@ -457,12 +474,9 @@ impl Follower {
             return;
         }
         drop(keeping);
-        if let Some((version, history)) = snapshot {
-            // A failed send can be ignored, since later sends fail too. Nothing is delivered after an error.
-            let _ = match timed_live_files(&self.lake, version).await {
-                Ok(files) => self.dispatch_snapshot(version, files, history.ends).await,
-                Err(error) => self.coming.send(Next::Ready(Err(error))).await,
-            };
+        if let Some(snapshot) = snapshot {
+            // A failed send can be ignored, since later sends fail too.
+            let _ = self.dispatch_snapshot(first, snapshot).await;
         }
         loop {
             let sent = match self.tail.next().await {
@@ -487,12 +501,8 @@ impl Follower {
         self.coming.send(Next::Ready(Ok(followed))).await
     }
 
-    async fn dispatch_snapshot(
-        &mut self,
-        version: u64,
-        files: Vec<(i64, Add)>,
-        ends: Vec<EndOfStream>,
-    ) -> Sent {
+    async fn dispatch_snapshot(&mut self, first: Position, Snapshot { files, ends }: Snapshot) -> Sent {
+        let version = first.version;
         tracing::info!(
             "{}: beginning with the {} data files of version {version}",
             self.lake.describe(),
@@ -501,7 +511,7 @@ impl Follower {
         // Compacted files don't say whose messages they hold, so the sequence numbers of the other files would seem to have
         // gaps.
         let files = files.into_iter().map(|(ms, add)| (add.origin.map(|_| ms), Add { origin: None, ..add }));
-        self.fetch(Position::of_snapshot(version), files.collect(), None).await?;
+        self.fetch(first, files.collect(), None).await?;
         self.finish(version, ends).await
     }
 

@@ -4,6 +4,8 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::table::live_files::Order;
+
 /// The place of a message in a table. Positions sort in the order of delivery.
 #[derive(
     Clone,
@@ -22,7 +24,7 @@ use serde::{Deserialize, Serialize};
 pub struct Position {
     /// The version that committed the message's data file.
     pub version: u64,
-    /// The index of the data file within the version, from 0. The files of a snapshot count from 2^30.
+    /// The index of the data file within the version, from 0. The files of a snapshot count from 2^30 or 2^31.
     pub file: u32,
     /// The index of the message within the file, from 0. Retractions, rows without data and rows in the file's deletion
     /// vector don't count.
@@ -53,6 +55,8 @@ impl FromStr for Position {
 /// snapshot.
 const FIRST_OF_SNAPSHOT: u32 = 1 << 30;
 
+const FIRST_OF_SNAPSHOT_BY_TIME: u32 = 1 << 31;
+
 impl Position {
     /// The beginning of a version.
     pub(crate) fn of_version(version: u64) -> Self {
@@ -60,8 +64,18 @@ impl Position {
     }
 
     /// The beginning of the snapshot of a version.
-    pub(crate) fn of_snapshot(version: u64) -> Self {
-        Self { version, file: FIRST_OF_SNAPSHOT, message: 0 }
+    pub(crate) fn of_snapshot(version: u64, order: Order) -> Self {
+        let file = if order == Order::ByTime { FIRST_OF_SNAPSHOT_BY_TIME } else { FIRST_OF_SNAPSHOT };
+        Self { version, file, message: 0 }
+    }
+
+    /// The order of the snapshot that this position is in.
+    pub(crate) fn snapshot_order(self) -> Option<Order> {
+        match self.file {
+            FIRST_OF_SNAPSHOT_BY_TIME.. => Some(Order::ByTime),
+            FIRST_OF_SNAPSHOT.. => Some(Order::BatchesLast),
+            _ => None,
+        }
     }
 
     pub(crate) fn is_in_snapshot(self) -> bool {

@@ -25,7 +25,7 @@ use crate::log::entries::{Entries, latest_version};
 use crate::log::entry::Add;
 use crate::log::lake::Lake;
 use crate::table::deletion_vectors::deleted_rows;
-use crate::table::live_files::live_files;
+use crate::table::live_files::{Order, live_files};
 use crate::table::open::open;
 use crate::table::reading::Reading;
 use crate::table::replay::Replay;
@@ -104,10 +104,13 @@ impl Backlog {
         let gaps = cursors.values().flat_map(|cursor| cursor.gaps(&offsets));
         let open: RangeSet<u64> =
             gaps.map(|gap| Position::of(gap.start).version..version_after(gap.end)).collect();
-        let snapshot = mark.is_in_snapshot().then_some(mark.version);
+        let snapshot = mark.snapshot_order().map(|order| (mark.version, order));
         self.files.retain(|version, files| {
             open.contains(version)
-                && files.iter().all(|file| file.first.is_in_snapshot() == (snapshot == Some(*version)))
+                && files.iter().all(|file| {
+                    file.first.snapshot_order()
+                        == snapshot.filter(|(of, _)| of == version).map(|(_, order)| order)
+                })
         });
         let new: Vec<_> =
             open.into_iter().flatten().filter(|version| !self.files.contains_key(version)).collect();
@@ -219,7 +222,7 @@ struct Reader {
     lake: Lake,
     with_slots: bool,
     /// The version whose snapshot is wanted instead of the files that it adds.
-    snapshot: Option<u64>,
+    snapshot: Option<(u64, Order)>,
     skips_change_commits: bool,
     reading: Reading,
     layout: Arc<OnceCell<Layout>>,
@@ -289,9 +292,11 @@ impl Reader {
     }
 
     async fn files(self, version: u64, adds: Vec<Add>) -> Result<Vec<File>, CoreError> {
-        let (start, adds) = match self.snapshot == Some(version) {
-            true => (Position::of_snapshot(version), live_files(&self.lake, version).await?),
-            false => (Position::of_version(version), adds),
+        let (start, adds) = match self.snapshot {
+            Some((of, order)) if of == version => {
+                (Position::of_snapshot(version, order), live_files(&self.lake, version, order).await?)
+            }
+            _ => (Position::of_version(version), adds),
         };
         let files: Vec<_> =
             (start.file..).zip(adds).map(|(file, add)| (Position { file, ..start }, add)).collect();

@@ -105,9 +105,9 @@ async fn seek(
 /// Whether this is the place of a message, or just after the last message of a file or the last file, as a cursor may be.
 async fn is_in_its_version(lake: &Lake, position: Position) -> Result<bool, CoreError> {
     let Position { version, file, message } = position;
-    let (first, files) = match position.is_in_snapshot() {
-        true => (Position::of_snapshot(version).file, live_files(lake, version).await?),
-        false => {
+    let (first, files) = match position.snapshot_order() {
+        Some(order) => (Position::of_snapshot(version, order).file, live_files(lake, version, order).await?),
+        None => {
             (0, lake.read_backlog_entry(version).await?.parse()?.map(|entry| entry.adds).unwrap_or_default())
         }
     };

@@ -14,6 +14,7 @@ use crate::error::CoreError;
 use crate::lease::Record;
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
+use crate::table::live_files::Order;
 use crate::table::reading::{Content, Reading};
 
 /// What is saved in `cursor.json` and in the object of each member.
@@ -55,7 +56,12 @@ pub(super) struct State {
     pub is_closed: bool,
     /// A member's object has the slots that the member owns. `cursor.json` has all slots, or none until it is
     /// known where the subscription begins.
-    #[serde(skip_serializing, alias = "slotsOfRows", alias = "slotsOfChosenRows")]
+    #[serde(
+        skip_serializing,
+        alias = "slotsOfRows",
+        alias = "slotsOfChosenRows",
+        alias = "slotsInSnapshotByTime"
+    )]
     pub slots: BTreeMap<Slot, SlotRecord>,
 }
 
@@ -66,7 +72,7 @@ fn is_zero(count: &u64) -> bool {
 /// Saves `slots` under another name if the messages are rows. Builds that know no rows would otherwise save
 /// the state without `key` and `has_rows` before they refuse the table. They can't parse a state that lacks
 /// `slots`, and leave it as it is. Chosen rows have a third name, since the low level of 0.1.4 would read
-/// their table as bytes.
+/// their table as bytes. A fourth name keeps releases up to 0.1.5 out of a snapshot whose order they don't know.
 impl Serialize for State {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         #[derive(Serialize)]
@@ -77,6 +83,13 @@ impl Serialize for State {
             slots: BTreeMap<&'a str, &'a BTreeMap<Slot, SlotRecord>>,
         }
         let name = match (self.rows_are_chosen, self.has_rows || self.key.is_some()) {
+            _ if self
+                .slots
+                .values()
+                .any(|slot| slot.cursor.mark_delete.snapshot_order() == Some(Order::ByTime)) =>
+            {
+                "slotsInSnapshotByTime"
+            }
             (true, _) => "slotsOfChosenRows",
             (false, true) => "slotsOfRows",
             (false, false) => "slots",

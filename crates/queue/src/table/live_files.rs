@@ -24,14 +24,51 @@ use crate::log::kernel::engine;
 use crate::log::lake::Lake;
 use crate::storage::RequestFailed;
 
-/// The files of a version, the oldest first. Subscriptions save indexes into this list, so its order must never change.
-/// Compaction dates its files so that this order is that of the commits.
-pub(crate) async fn live_files(lake: &Lake, version: u64) -> Result<Vec<Add>, CoreError> {
-    Ok(timed_live_files(lake, version).await?.into_iter().map(|(_, add)| add).collect())
+/// The order of a snapshot's files. Subscriptions save indexes into the list, so neither order may ever change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Order {
+    /// The producers' batches come after all other files. Releases up to 0.1.5 know only this order.
+    BatchesLast,
+    /// Our own files keep that order, and those of other clients are placed among them by their times.
+    ByTime,
 }
 
-/// Like `live_files`, with each file's modification time in Unix milliseconds. For a producer's file, that is the time of
-/// its commit.
+impl Order {
+    /// Sorts what [`timed_live_files`] returns.
+    pub(crate) fn sort(self, files: Vec<(i64, Add)>) -> Vec<(i64, Add)> {
+        let mut files = Vec::from_iter(sorting_times(&files).into_iter().zip(files));
+        if self == Self::ByTime {
+            files.sort_by_key(|(ms, _)| *ms);
+        }
+        files.into_iter().map(|(_, file)| file).collect()
+    }
+
+    /// The order of a new snapshot. If both orders agree, it is the one that earlier releases can continue.
+    pub(crate) fn for_new(files: &[(i64, Add)]) -> Self {
+        if sorting_times(files).is_sorted() { Self::BatchesLast } else { Self::ByTime }
+    }
+}
+
+/// The files' times, raised so that those of our own files never fall.
+fn sorting_times(files: &[(i64, Add)]) -> Vec<i64> {
+    let mut ours_ms = i64::MIN;
+    let time = |(ms, add): &(i64, Add)| {
+        if !is_data_file(&add.path) && add.origin.is_none() {
+            return *ms;
+        }
+        ours_ms = ours_ms.max(*ms);
+        ours_ms
+    };
+    files.iter().map(time).collect()
+}
+
+/// The files of a version. Compaction dates its files so that their order is that of the commits.
+pub(crate) async fn live_files(lake: &Lake, version: u64, order: Order) -> Result<Vec<Add>, CoreError> {
+    Ok(order.sort(timed_live_files(lake, version).await?).into_iter().map(|(_, add)| add).collect())
+}
+
+/// The files of a version with the batches last, each with its modification time in Unix milliseconds. For a producer's
+/// file, that is the time of its commit.
 pub(crate) async fn timed_live_files(lake: &Lake, version: u64) -> Result<Vec<(i64, Add)>, CoreError> {
     let what = || format!("reading version {version} of {}", lake.describe());
     let place = lake.clone();

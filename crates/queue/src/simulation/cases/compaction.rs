@@ -10,7 +10,7 @@ use crate::log::entry::commit_of_metadata;
 use crate::log::file_names::checkpoint_name;
 use crate::retention::{RetentionOptions, maintain};
 use crate::table::checkpoint::last_checkpoint;
-use crate::table::live_files::live_files;
+use crate::table::live_files::{Order, live_files};
 use crate::table::open::open;
 
 fn compacting(files_a_commit: usize) -> RetentionOptions {
@@ -105,7 +105,7 @@ fn a_producer_compacts_long_before_anything_expires() {
             producer.send(format!(r#"{{"id":{id}}}"#)).await.unwrap().await.unwrap();
         }
         sleep(60 * SECOND).await;
-        let files = live_files(&lake, open(&lake).await.unwrap().version).await.unwrap();
+        let files = live_files(&lake, open(&lake).await.unwrap().version, Order::ByTime).await.unwrap();
         assert_eq!(files.iter().map(|file| file.rows).collect::<Vec<_>>(), [Some(1_000), Some(1)]);
         let latest = open(&lake).await.unwrap().version;
         assert_eq!(last_checkpoint(&lake).await.unwrap(), Some(latest), "readers replay the merged files");
@@ -119,7 +119,7 @@ fn a_producer_compacts_long_before_anything_expires() {
 
 /// Deletes the data files that have left the table, as another client's VACUUM does.
 async fn vacuum(bucket: &Mutex<Bucket>, lake: &Lake) {
-    let live = live_files(lake, open(lake).await.unwrap().version).await.unwrap();
+    let live = live_files(lake, open(lake).await.unwrap().version, Order::ByTime).await.unwrap();
     let is_kept = |key: &str| key.starts_with("t/_") || live.iter().any(|file| key.ends_with(&file.path));
     bucket.lock().objects.retain(|key, _| is_kept(key));
 }
@@ -149,7 +149,8 @@ async fn released_snapshot(lake: &Lake, version: u64) -> Vec<String> {
 /// A saved position counts files. So each release resumes the other's snapshots if both have the same list.
 async fn assert_snapshot_is_as_released(lake: &Lake) {
     let version = open(lake).await.unwrap().version;
-    let paths: Vec<_> = live_files(lake, version).await.unwrap().into_iter().map(|file| file.path).collect();
+    let paths: Vec<_> =
+        live_files(lake, version, Order::ByTime).await.unwrap().into_iter().map(|file| file.path).collect();
     assert_eq!(paths, released_snapshot(lake, version).await);
 }
 
@@ -195,18 +196,26 @@ fn files_that_are_large_or_unreadable_keep_their_place_among_the_merged_ones() {
             let mail = "a".repeat(if id == 2 { 4 << 20 } else { 1 });
             producer.send(format!(r#"{{"id":{id},"mail":"{mail}"}}"#)).await.unwrap().await.unwrap();
         }
-        let before = live_files(&lake, 8).await.unwrap();
+        let before = live_files(&lake, 8, Order::ByTime).await.unwrap();
         choose_stats_columns(&lake, "id").await;
         bucket.lock().denied = Some(before[4].path.clone().leak());
         assert_eq!(maintain(&lake, &compacting(6)).await.unwrap().compacted_files, 5);
         bucket.lock().denied = None;
         let from = |id| json!({ "id": id });
         assert_eq!(latest_bounds(&lake).await, [from(0), from(2), from(3), Value::Null, from(5)]);
-        assert_eq!(live_files(&lake, 10).await.unwrap()[1].path, before[2].path, "it isn't copied");
+        assert_eq!(
+            live_files(&lake, 10, Order::ByTime).await.unwrap()[1].path,
+            before[2].path,
+            "it isn't copied"
+        );
         let operations = [9, 10].map(|version| lake.read_entry(version));
         let entries = futures::future::try_join_all(operations).await.unwrap();
         assert!(format!("{entries:?}").contains("COMPACT AND REORDER"), "checksums would count it twice");
-        assert_eq!(live_files(&lake, 8).await.unwrap(), before, "a snapshot that was begun stays as it is");
+        assert_eq!(
+            live_files(&lake, 8, Order::ByTime).await.unwrap(),
+            before,
+            "a snapshot that was begun stays as it is"
+        );
         assert_snapshot_is_as_released(&lake).await;
         vacuum(&bucket, &lake).await;
         let mut consumer = queue.consumer().start(StartAt::Earliest).open().await.unwrap();

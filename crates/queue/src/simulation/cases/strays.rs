@@ -1,7 +1,7 @@
 //! Requests of a deleted table's writers that reach the next table.
 
 use super::*;
-use crate::table::live_files::live_files;
+use crate::table::live_files::{Order, live_files};
 
 #[test]
 fn a_commit_that_strays_into_the_next_table_leaves_it_whole() {
@@ -148,7 +148,7 @@ fn rows_that_stray_into_the_next_table_stay_only_if_it_has_their_columns() {
             sleep(5 * SECOND).await;
             connection.freeze(Frozen::No);
             assert!(matches!(stray.await.unwrap(), Err(CoreError::MadeAnew { .. })));
-            assert_eq!(live_files(&lake, 2).await.unwrap().len(), files);
+            assert_eq!(live_files(&lake, 2, Order::ByTime).await.unwrap().len(), files);
         });
     }
 }

@@ -53,6 +53,7 @@ impl TableReader {
 
     /// Starts reading with the version or the snapshot that this position is in.
     pub(super) fn resume(&mut self, position: Position) {
+        self.options.consumer.resumed_order = position.snapshot_order();
         self.open(Start::Version(position.version), position.is_in_snapshot());
     }
 
