@@ -27,6 +27,7 @@ use crate::error::CoreError;
 use crate::log::cleaned::held_no_message;
 use crate::log::entry::{Add, EndOfStream, Entry};
 use crate::log::lake::Lake;
+use crate::table::access::Access;
 use crate::table::live_files::{Order, timed_live_files};
 use crate::table::open::open;
 use crate::table::reading::Reading;
@@ -216,6 +217,18 @@ impl Consumer {
             (Start::Latest, latest) => latest.map_or(0, |latest| latest + 1),
             (Start::Version(version), _) if version < oldest => {
                 let gone = version..=oldest - 1;
+                // Retention expires rows before it cleans the log. Another client keeps them, so they must not be skipped.
+                if let Some(table) = opened.as_ref().filter(|_| options.resumed_order.is_some())
+                    && History::unless_replayable(keeping, oldest, table)
+                        .await?
+                        .is_some_and(|history| history.is_cut)
+                {
+                    let reason = format!(
+                        "the log no longer has version {version}, whose snapshot the subscription has read only in part; \
+                         seek the subscription to `snapshot` to get all rows again"
+                    );
+                    return Err(Access::Read.refused(lake, reason));
+                }
                 // A snapshot has the rows of earlier versions.
                 if options.from_snapshot || !held_no_message(lake, &gone).await? {
                     return Err(CoreError::CleanedAway { gone, oldest });

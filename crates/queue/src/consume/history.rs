@@ -25,6 +25,8 @@ const MAX_COMPACTED_BYTES: u64 = 4 << 20;
 pub(super) struct History {
     /// Streams that ended. A snapshot doesn't have these.
     pub ends: Vec<EndOfStream>,
+    /// Whether the table has rows that are older than its log.
+    pub is_cut: bool,
     /// Files that the entries add and don't remove.
     added: HashSet<String>,
     /// Files that a replay would fetch and VACUUM may have deleted.
@@ -82,11 +84,11 @@ impl History {
         let added = std::mem::take(&mut history.added);
         let has_older_rows = history.has_compacted_older || old.iter().any(|path| !added.contains(path));
         // Other writers clean their log and keep the rows.
-        let is_cut = oldest > 0 && (!is_ours || has_older_rows);
+        history.is_cut = oldest > 0 && (!is_ours || has_older_rows);
         let removed = stream::iter(std::mem::take(&mut history.removed));
         let is_vacuumed =
             removed.map(|path| is_gone(lake, path)).buffered(HEADS_AT_ONCE).try_any(future::ready);
-        Ok((is_cut || history.has_deletion_vectors || is_vacuumed.await?).then_some(history))
+        Ok((history.is_cut || history.has_deletion_vectors || is_vacuumed.await?).then_some(history))
     }
 }
 

@@ -1,7 +1,6 @@
 //! Statistics of subscriptions.
 
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
 
 use futures::future::BoxFuture;
 use serde::Serialize;
@@ -110,7 +109,7 @@ impl SubscriptionMonitor {
         let mark_delete_position = state.mark_delete();
         let counted = self.backlog.count(&self.lake, &state, &cursors).await?;
         if mark_delete_position.version < counted.first_version && !self.has_warned {
-            self.warn_if_lost(mark_delete_position.version..=counted.first_version - 1).await?;
+            self.warn_if_lost(mark_delete_position, counted.first_version).await?;
         }
         Ok(SubscriptionStats {
             name: self.name.clone(),
@@ -128,10 +127,11 @@ impl SubscriptionMonitor {
 
     /// Warns if unacknowledged messages have expired. Otherwise a subscription whose backlog has expired
     /// looks drained.
-    async fn warn_if_lost(&mut self, gone: RangeInclusive<u64>) -> Result<(), CoreError> {
+    async fn warn_if_lost(&mut self, from: Position, oldest: u64) -> Result<(), CoreError> {
+        let gone = from.version..=oldest - 1;
         let lake = self.lake.bound();
         self.table.iter().try_for_each(|table| lake.found_table(table, false, *gone.start()))?;
-        if !held_no_message(&lake, &gone).await? {
+        if from.is_in_snapshot() || !held_no_message(&lake, &gone).await? {
             self.has_warned = true;
             let (name, (first, last)) = (&self.name, gone.into_inner());
             tracing::warn!(
