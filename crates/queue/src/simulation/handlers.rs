@@ -376,3 +376,21 @@ fn a_seek_to_a_position_delivers_that_message_next() {
         });
     }
 }
+
+#[test]
+fn counting_the_backlog_of_a_snapshot_fetches_only_the_files_that_were_begun() {
+    with_queue(0, async |queue, bucket| {
+        for _ in 0..8 {
+            send(&queue, &["ann.1", "bob.1"]).await;
+        }
+        let mut handler = subscription(&queue, KeyShared).start(StartAt::Snapshot).open().await.unwrap();
+        for left in (11..16).rev() {
+            handler.receive().await.unwrap().ack();
+            handler.flush().await.unwrap();
+            sleep(SECOND).await;
+            bucket.lock().requests.clear();
+            assert_eq!(handler.statistics().await.unwrap().backlog, left);
+            assert!(bucket.lock().requests.iter().filter(|line| line.contains("/part-")).count() <= 3);
+        }
+    });
+}

@@ -105,8 +105,13 @@ impl Backlog {
         let open: RangeSet<u64> =
             gaps.map(|gap| Position::of(gap.start).version..version_after(gap.end)).collect();
         let snapshot = mark.snapshot_order().map(|order| (mark.version, order));
+        // Before and after these offsets all slots agree, so the keys of the messages there don't matter.
+        let keyed = if subscription_type == SubscriptionType::KeyShared { mark.offset()..read } else { 0..0 };
         self.files.retain(|version, files| {
             open.contains(version)
+                && files
+                    .iter()
+                    .all(|file| file.slots.is_some() || file.messages == 0 || !overlaps(file.first, &keyed))
                 && files.iter().all(|file| {
                     file.first.snapshot_order()
                         == snapshot.filter(|(of, _)| of == version).map(|(_, order)| order)
@@ -115,11 +120,7 @@ impl Backlog {
         let new: Vec<_> =
             open.into_iter().flatten().filter(|version| !self.files.contains_key(version)).collect();
         let counter = Reader::new(lake, state, self.layout.clone());
-        let reader = Reader {
-            with_slots: subscription_type == SubscriptionType::KeyShared,
-            snapshot,
-            ..counter.clone()
-        };
+        let reader = Reader { keyed, snapshot, ..counter.clone() };
         reader.read(new, |version, files| drop(self.files.insert(version, files))).await?;
         for file in self.files.values().flatten() {
             file.count(subscription_type, cursors, &mut counted);
@@ -148,6 +149,10 @@ impl Backlog {
         self.unread = (versions, messages);
         Ok(messages)
     }
+}
+
+fn overlaps(file: Position, offsets: &Range<Offset>) -> bool {
+    file.offset() < offsets.end && offsets.start < file.rest_of_file().end
 }
 
 /// The first version that begins at this offset or after it.
@@ -197,7 +202,8 @@ impl File {
         counted: &mut Counted,
     ) {
         let all = self.first.offset()..self.first.skip(self.messages).offset();
-        let only = subscription_type.slot_of_file(self.first);
+        // Any one slot stands for all if the keys were not needed.
+        let only = subscription_type.slot_of_file(self.first).or(self.slots.is_none().then_some(0));
         for (slot, cursor) in cursors.iter().filter(|(slot, _)| only.is_none_or(|only| only == **slot)) {
             let within = |offsets: Range<Offset>| match &self.slots {
                 None => (offsets.end - offsets.start) as u64,
@@ -220,7 +226,8 @@ impl File {
 #[derive(Clone)]
 struct Reader {
     lake: Lake,
-    with_slots: bool,
+    /// The offsets whose files are read for the slots of their messages.
+    keyed: Range<Offset>,
     /// The version whose snapshot is wanted instead of the files that it adds.
     snapshot: Option<(u64, Order)>,
     skips_change_commits: bool,
@@ -233,15 +240,7 @@ impl Reader {
     fn new(lake: &Lake, state: &State, layout: Arc<OnceCell<Layout>>) -> Self {
         let (skips_change_commits, reading) = (state.skips_change_commits, state.reading(Reading::ANY));
         let room = Arc::new(Semaphore::new(BYTES_AT_ONCE as usize));
-        Self {
-            lake: lake.clone(),
-            with_slots: false,
-            snapshot: None,
-            skips_change_commits,
-            reading,
-            layout,
-            room,
-        }
+        Self { lake: lake.clone(), keyed: 0..0, snapshot: None, skips_change_commits, reading, layout, room }
     }
 
     async fn sum_by_checkpoints(&self, versions: Range<u64>) -> Result<u64, CoreError> {
@@ -305,8 +304,9 @@ impl Reader {
     }
 
     async fn file(self, first: Position, add: Add) -> Result<File, CoreError> {
+        let with_slots = overlaps(first, &self.keyed);
         // In a file of ours, each row is a message.
-        if let Some(origin) = add.whole_origin().filter(|_| !self.with_slots) {
+        if let Some(origin) = add.whole_origin().filter(|_| !with_slots) {
             return Ok(File { first, messages: origin.rows, slots: None });
         }
         let lake = &self.lake;
@@ -315,7 +315,7 @@ impl Reader {
         // most do.
         let guesses = add.origin.is_some() && !self.layout.initialized() && self.reading == Reading::ANY;
         let layout = if guesses { Layout::OURS } else { self.layout().await? };
-        if let Some(messages) = add.live_rows().filter(|_| layout.rows().is_some() && !self.with_slots) {
+        if let Some(messages) = add.live_rows().filter(|_| layout.rows().is_some() && !with_slots) {
             return Ok(File { first, messages, slots: None });
         }
         let _room = self.room.acquire_many(add.size.min(BYTES_AT_ONCE.into()) as u32).await;
@@ -325,8 +325,7 @@ impl Reader {
         let Some(bytes) = read.map_err(|error| lake.failed_file(&key, &error))? else { return Ok(nothing) };
         let deleted = deleted_rows(lake, &add).await?;
         let decode = |layout| {
-            let (bytes, add, deleted, with_slots) =
-                (bytes.clone(), add.clone(), deleted.clone(), self.with_slots);
+            let (bytes, add, deleted) = (bytes.clone(), add.clone(), deleted.clone());
             offload(bytes.len(), move || File::decode(first, bytes, &add, deleted, &layout, with_slots))
         };
         let mut file = decode(layout).await?;
