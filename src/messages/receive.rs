@@ -74,7 +74,7 @@ pub(crate) struct ReceiveOptions {
     #[arg(long, value_name = "MS", default_value_t = 1000, value_parser = parse_ms, requires = "subscription")]
     ack_interval_ms: u64,
 
-    /// Pass over each version that deletes or updates rows, with a warning, instead of stopping. No row comes twice, but
+    /// Pass over each version that deletes, updates or restores rows, with a warning, instead of stopping. No row comes twice, but
     /// new rows of such a version are left out too. Overrides --ignore-removes
     #[arg(long)]
     skip_change_commits: bool,

@@ -128,7 +128,7 @@ pub(crate) struct FlowArgs {
           value_parser = parse_bytes, help_heading = "Flow")]
     pub(crate) max_inflight_bytes: u64,
 
-    /// Skip each version that deletes or updates rows, with a warning, instead of stopping. No row is delivered twice,
+    /// Skip each version that deletes, updates or restores rows, with a warning, instead of stopping. No row is delivered twice,
     /// but new rows of such a version are left out too. Overrides --ignore-removes
     #[arg(long, help_heading = "Flow")]
     pub(crate) skip_change_commits: bool,

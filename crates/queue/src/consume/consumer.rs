@@ -528,12 +528,22 @@ impl Follower {
         self.finish(version, ends).await
     }
 
-    async fn dispatch(&mut self, version: u64, entry: Entry) -> Sent {
+    async fn dispatch(&mut self, version: u64, mut entry: Entry) -> Sent {
         if let Some(replay) = &mut self.replay {
             replay.pass(version, entry.protocol.as_ref(), entry.metadata.as_ref());
         }
-        if entry.removes_rows && self.skip_change_commits {
+        if entry.is_change() && self.skip_change_commits {
             return self.send(Followed::Skipped { version, files: entry.adds.len() }).await;
+        }
+        if entry.is_restore && !entry.adds.is_empty() {
+            tracing::warn!(
+                "version {version} of {} is a RESTORE, so earlier rows come again and in any order",
+                self.lake.describe()
+            );
+        }
+        if entry.is_foreign {
+            // Another client may add our files again with their tags, which then say nothing about a producer's stream.
+            entry.adds.iter_mut().for_each(|add| add.origin = None);
         }
         let (holes, after_files) = (self.sequences.holes(&entry), entry.adds.len() as u32);
         if !holes.is_empty()

@@ -16,7 +16,7 @@ pub(super) fn warn_of_skipped(lake: &Lake, version: u64, files: usize) {
         _ => format!("any new rows in its {files} data files are not delivered"),
     };
     tracing::warn!(
-        "skipped version {version} of {}, which deletes or updates rows; {added}",
+        "skipped version {version} of {}, which deletes, updates or restores rows; {added}",
         lake.describe()
     );
 }

@@ -124,6 +124,10 @@ pub(crate) struct Entry {
     pub removes: Vec<String>,
     /// Whether the entry removes rows (`remove` with `dataChange=true`) that haven't expired.
     pub removes_rows: bool,
+    /// Whether the entry adds rows again that the table has had before.
+    pub is_restore: bool,
+    /// Whether the entry has the `commitInfo` of another client.
+    pub is_foreign: bool,
     /// Whether the entry adds a file with a deletion vector, even if the table doesn't declare that feature.
     pub has_deletion_vectors: bool,
     pub protocol: Option<Protocol>,
@@ -260,6 +264,8 @@ pub(crate) fn yes() -> bool {
 
 #[derive(Deserialize)]
 struct CommitInfoLine {
+    #[serde(default)]
+    operation: Value,
     /// Unix milliseconds in our commits. Other writers may put anything here.
     timestamp: Option<Value>,
     /// Takes the place of `timestamp` in tables with that feature.
@@ -281,6 +287,11 @@ struct CommitInfoLine {
 }
 
 impl Entry {
+    /// Whether `skip_change_commits` passes over this version.
+    pub(crate) fn is_change(&self) -> bool {
+        self.removes_rows || self.is_restore
+    }
+
     /// Parses an entry. The error names the line that isn't a JSON object or lacks a field that the protocol demands, or
     /// says that the entry is empty, as after an interrupted write.
     pub(crate) fn parse(bytes: &[u8]) -> Result<Self, String> {
@@ -307,6 +318,8 @@ impl Entry {
             entry.removes_rows |= line.remove.is_some_and(|remove| remove.data_change);
             if let Some(info) = line.commit_info {
                 entry.commit_id = entry.commit_id.or(info.commit_id);
+                entry.is_restore |= info.operation == "RESTORE";
+                entry.is_foreign = entry.commit_id.is_none();
                 entry.table_id = entry.table_id.or(info.table_id);
                 entry.commit_sent_us = entry.commit_sent_us.or(info.commit_sent_us);
                 let committed_ms = info.in_commit_timestamp.or(info.timestamp).and_then(|ms| ms.as_i64());

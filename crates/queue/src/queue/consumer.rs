@@ -92,7 +92,7 @@ impl ConsumerBuilder {
         self
     }
 
-    /// Passes over a version in which another writer deleted or updated rows, instead of failing, so that no
+    /// Passes over a version in which another writer deleted, updated or restored rows, instead of failing, so that no
     /// row comes twice. New rows of such a version are left out too, so each skipped version is logged as a
     /// warning. This option overrides [`ignore_removes`](Self::ignore_removes).
     pub fn skip_change_commits(mut self, skip: bool) -> Self {

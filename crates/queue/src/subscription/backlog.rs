@@ -279,7 +279,7 @@ impl Reader {
             async move {
                 let Some(entry) = read.parse()? else { return Ok(None) };
                 let adds =
-                    if entry.removes_rows && reader.skips_change_commits { Vec::new() } else { entry.adds };
+                    if entry.is_change() && reader.skips_change_commits { Vec::new() } else { entry.adds };
                 Ok(Some((read.version, reader.files(read.version, adds).await?)))
             }
         });
