@@ -338,6 +338,13 @@ impl Schema {
         found.into_iter().map(warning).collect()
     }
 
+    /// The name itself if a column has it, or else the new name of the column that had it when column mapping was turned on.
+    #[doc(hidden)]
+    pub fn current_name(&self, column: &str) -> Option<&str> {
+        let renamed = self.root.children.iter().find(|field| field.physical_name == column);
+        self.root.child(column).or(renamed.map(AsRef::as_ref)).map(Field::name)
+    }
+
     /// Checks that a column can be the key of the messages, and returns its index.
     pub fn check_key(&self, column: &str) -> Result<usize, SchemaError> {
         let columns = &self.root.children;

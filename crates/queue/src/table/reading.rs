@@ -83,7 +83,10 @@ impl Reading {
 
     fn row_layout(&mut self, protocol: &Protocol, metadata: &Metadata) -> Result<RowLayout, String> {
         let schema = schema_for_reading(protocol, metadata)?;
-        let key = match (metadata.configuration.get(KEY_COLUMN), &self.key) {
+        // Another client may rename or drop the key column, and leaves our property as it is.
+        let own = metadata.configuration.get(KEY_COLUMN).and_then(|own| schema.current_name(own));
+        let given = self.key.as_deref().map(|key| schema.current_name(key).unwrap_or(key));
+        let key = match (own, given) {
             (Some(own), Some(key)) if own != key => {
                 return Err(format!(
                     "its key column is `{own}`, not `{key}`; leave the key out, or replace a subscription that has kept it"
@@ -92,10 +95,10 @@ impl Reading {
             (None, None) if self.needs_key => {
                 return Err("it names no key column; give the key_shared subscription a key".to_owned());
             }
-            (own, key) => own.or(key.as_ref()).cloned(),
+            (own, key) => own.or(key).map(str::to_owned),
         };
-        if self.needs_key {
-            self.key.clone_from(&key);
+        if self.needs_key && self.key.is_none() {
+            self.key = metadata.configuration.get(KEY_COLUMN).cloned();
         }
         let key = key.map(|key| schema.check_key(&key)).transpose().map_err(|error| error.to_string())?;
         Ok(RowLayout { schema, key })
@@ -110,4 +113,33 @@ pub(crate) fn schema_for_reading(
     let (mapping, schema) = (mapping(protocol, metadata)?, schema_string(metadata)?);
     s3mq_rows::Schema::for_reading(schema, mapping, &metadata.partition_columns)
         .map_err(|error| error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_key_column_is_followed_when_renamed_and_not_needed_when_dropped() {
+        let mapped = json!({ "delta.columnMapping.id": 1, "delta.columnMapping.physicalName": "client" });
+        let field = json!({ "name": "customer", "type": "string", "nullable": true, "metadata": mapped });
+        let key_among = |fields: serde_json::Value, own: &str, needs_key| {
+            let schema = json!({ "type": "struct", "fields": fields }).to_string();
+            let properties = json!({ "delta.columnMapping.mode": "name", KEY_COLUMN: own });
+            let table =
+                serde_json::from_value(json!({ "schemaString": schema, "configuration": properties }))
+                    .unwrap();
+            Reading { needs_key, ..Reading::ANY }
+                .row_layout(&Protocol::legacy(2, 5), &table)
+                .map(|layout| layout.key)
+        };
+        let key = |own, needs_key| key_among(json!([field]), own, needs_key);
+        assert_eq!([key("client", true), key("dropped", false)], [Ok(Some(0)), Ok(None)]);
+        assert!(key("dropped", true).is_err());
+        let reused = json!({ "delta.columnMapping.id": 2, "delta.columnMapping.physicalName": "col-2" });
+        let reused = json!({ "name": "client", "type": "string", "nullable": true, "metadata": reused });
+        assert_eq!(key_among(json!([field, reused]), "client", true), Ok(Some(1)));
+    }
 }
