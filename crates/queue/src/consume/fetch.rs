@@ -27,6 +27,7 @@ use crate::log::requests::{LISTED_PAUSE, LISTED_TRIES};
 use crate::storage::{Cause, RequestFailed, one_line};
 use crate::table::access::Access;
 use crate::table::deletion_vectors::deleted_rows;
+use crate::table::key_forms::is_data_file;
 use s3mq_clock::{Anchor, thread_cpu_us};
 
 /// How often a file is requested while the listing contradicts the answers.
@@ -309,7 +310,11 @@ impl Fetch {
         Fetched { received: Received::Batch(batch), layout, rest }
     }
 
-    fn lost(self, reason: String) -> Received {
+    fn lost(self, mut reason: String) -> Received {
+        // Only our own files have a checksum that shows damage.
+        if self.fetched_bytes == Some(self.add.size) && !is_data_file(&self.add.path) {
+            reason += "; it may be intact, so try another Parquet reader";
+        }
         let rows = self.add.live_rows().filter(|rows| (1..=MAX_ROWS).contains(rows));
         let Add { path, origin, deletion_vector, .. } = self.add;
         // `rows_delivered` counts deleted rows too.

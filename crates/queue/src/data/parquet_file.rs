@@ -94,7 +94,16 @@ impl Opened {
         // Without the embedded Arrow schema, byte arrays are read as binary or strings, never as Arrow's dictionaries or
         // views.
         let options = ArrowReaderOptions::new().with_skip_arrow_metadata(true);
-        let footer = ArrowReaderMetadata::load(&file, options).map_err(|error| error.to_string())?;
+        let footer = match ArrowReaderMetadata::load(&file, options) {
+            Ok(footer) => footer,
+            Err(error) => {
+                return Self::read(
+                    guard::with_usual_lists(&file).ok_or_else(|| error.to_string())?,
+                    rows,
+                    layout,
+                );
+            }
+        };
         checksum::verify(&file, footer.metadata().file_metadata())?;
         // The number of rows is checked here before any row is decoded, and again for the decoded rows.
         let of_the_file = footer.metadata().file_metadata().num_rows().max(0) as u64;

@@ -19,24 +19,51 @@ const MAX_PAGE_VALUES: u32 = 1 << 27;
 
 /// The field ids of the enclosing field and of the field itself.
 type Path = [u64; 2];
-/// Called at the start of each structure, with `None`, and for each integer, with its value.
-type Visitor<'s> = dyn FnMut(Path, Option<i64>) + 's;
+type Visitor<'s> = dyn FnMut(Path, Seen) + 's;
+
+enum Seen {
+    StartOfStructure,
+    Integer(i64),
+    /// The header of a list of integers, which lies this many bytes before the end.
+    Integers(usize),
+}
+
+/// A file's footer, without its length and the magic bytes.
+fn footer_of(file: &[u8]) -> Option<&[u8]> {
+    let (before, length) = file.strip_suffix(b"PAR1")?.split_last_chunk()?;
+    before.get(before.len().checked_sub(u32::from_le_bytes(*length) as usize)?..)
+}
+
+/// A copy of a file whose footer declares lists with another width of integers than the format has; `None` for any other
+/// file. All widths are encoded alike, and only the Parquet crate insists on the right one.
+pub(super) fn with_usual_lists(file: &[u8]) -> Option<Bytes> {
+    let mut repaired = None::<Vec<u8>>;
+    pass(&mut footer_of(file)?, STRUCT, [0; 2], 0, &mut |path, seen| {
+        let (left, kind) = match (path, seen) {
+            // A column's encodings, and its histograms of levels.
+            ([3, 2], Seen::Integers(left)) => (left, 5),
+            ([16, 2 | 3], Seen::Integers(left)) => (left, 6),
+            _ => return,
+        };
+        let at = file.len() - 8 - left;
+        if file[at] & 0x0f != kind {
+            repaired.get_or_insert_with(|| file.to_vec())[at] = file[at] & 0xf0 | kind;
+        }
+    })?;
+    repaired.map(Bytes::from)
+}
 
 /// Checks a file's footer. A file without one passes, since the Parquet crate reports that.
 pub(super) fn check_footer(file: &[u8]) -> Result<(), String> {
-    let Some((before, [a, b, c, d, b'P', b'A', b'R', b'1'])) = file.split_last_chunk::<8>() else {
-        return Ok(());
-    };
-    let length = u32::from_le_bytes([*a, *b, *c, *d]) as usize;
-    let Some(start) = before.len().checked_sub(length) else { return Ok(()) };
+    let Some(mut footer) = footer_of(file) else { return Ok(()) };
     // The number of children of each schema element.
     let mut children = Vec::new();
-    let mut see = |path: Path, value: Option<i64>| match (path, value, children.last_mut()) {
-        ([0, 2], None, _) => children.push(0),
-        ([2, 5], Some(count), Some(last)) => *last = count,
+    let mut see = |path: Path, value: Seen| match (path, value, children.last_mut()) {
+        ([0, 2], Seen::StartOfStructure, _) => children.push(0),
+        ([2, 5], Seen::Integer(count), Some(last)) => *last = count,
         _ => {}
     };
-    pass(&mut &before[start..], STRUCT, [0; 2], 0, &mut see).ok_or("its footer is broken")?;
+    pass(&mut footer, STRUCT, [0; 2], 0, &mut see).ok_or("its footer is broken")?;
     let mut elements = children.iter();
     while elements.len() > 0 {
         is_tree(&mut elements, 0).then_some(()).ok_or("the schema in its footer is broken")?;
@@ -84,11 +111,11 @@ fn check_headers(mut pages: &[u8]) -> Option<bool> {
     while !pages.is_empty() {
         // The size of the page after and before decompression, and the number of values if it is a dictionary.
         let (mut room, mut bytes, mut values) = (0, 0, 0);
-        let mut see = |path: Path, value: Option<i64>| match (path, value) {
-            ([0, 2], Some(value)) => room = value,
-            ([0, 3], Some(value)) => bytes = value,
-            ([7, 1], Some(value)) => values = value,
-            ([5, 2] | [8, 4], Some(encoding)) => is_counted |= [6, 7].contains(&encoding),
+        let mut see = |path: Path, value: Seen| match (path, value) {
+            ([0, 2], Seen::Integer(value)) => room = value,
+            ([0, 3], Seen::Integer(value)) => bytes = value,
+            ([7, 1], Seen::Integer(value)) => values = value,
+            ([5, 2] | [8, 4], Seen::Integer(encoding)) => is_counted |= [6, 7].contains(&encoding),
             _ => {}
         };
         pass(&mut pages, STRUCT, [0; 2], 0, &mut see)?;
@@ -164,7 +191,7 @@ fn pass(rest: &mut &[u8], kind: u8, path: Path, depth: usize, see: &mut Visitor<
         3 => *rest = rest.get(1..)?,
         4..=6 => {
             let value = varint(rest)?;
-            see(path, Some((value >> 1) as i64 ^ -((value & 1) as i64)));
+            see(path, Seen::Integer((value >> 1) as i64 ^ -((value & 1) as i64)));
         }
         7 => *rest = rest.get(8..)?,
         8 => {
@@ -173,6 +200,9 @@ fn pass(rest: &mut &[u8], kind: u8, path: Path, depth: usize, see: &mut Visitor<
         }
         9 | 10 if depth < MAX_DEPTH => {
             let header = *rest.split_off_first()?;
+            if matches!(header & 0x0f, 4..=6) {
+                see(path, Seen::Integers(rest.len() + 1));
+            }
             let length = if header < 0xf0 { u64::from(header >> 4) } else { varint(rest)? };
             if length > rest.len() as u64 || length > 0 && header & 0x0f <= 2 {
                 return None;
@@ -182,7 +212,7 @@ fn pass(rest: &mut &[u8], kind: u8, path: Path, depth: usize, see: &mut Visitor<
             }
         }
         STRUCT if depth < MAX_DEPTH => {
-            see(path, None);
+            see(path, Seen::StartOfStructure);
             let mut number = 0_u64;
             loop {
                 let header = *rest.split_off_first()?;

@@ -373,3 +373,16 @@ fn a_merged_file_has_every_column_of_any_file_and_a_checksum() {
     damaged[10] ^= 1;
     assert_eq!(decode(damaged.into(), None).unwrap_err(), "its checksum doesn't match");
 }
+
+#[test]
+fn a_footer_may_declare_a_list_with_another_width_of_integers() {
+    let data: ArrayRef = std::sync::Arc::new(arrow_array::BinaryArray::from_vec(vec![b"a"; 6]));
+    let rows = RecordBatch::try_from_iter_with_nullable([("data", data, true)]).unwrap();
+    let mut writer = parquet::arrow::ArrowWriter::try_new(Vec::new(), rows.schema(), None).unwrap();
+    writer.write(&rows).unwrap();
+    let mut file = writer.into_inner().unwrap();
+    // The histogram of the definition levels is a list of two i64: 0 and 6.
+    let at = file.windows(3).rposition(|bytes| bytes == [0x26, 0x00, 0x0c]).unwrap();
+    file[at] = 0x24;
+    assert_eq!(open(file.into(), Some(6)).map(|opened| opened.rows()), Ok(6));
+}
