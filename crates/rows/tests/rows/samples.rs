@@ -41,6 +41,7 @@ fn a_field_gets_the_closest_type_and_each_guess_is_told() {
         (r#""2026-03-14T10:30:00+01:00[Europe/Paris]""#, json!("string"), "the type timestamp"),
         (r#""2026-03-14T09:30:00Z (disk full)""#, json!("string"), ""),
         (r#"{"iso3166":"DE"}"#, record([("iso3166", "string")]), ""),
+        ("33.666666666666664|20.199999999999999|1.000000000000000056e-01", json!("double"), ""),
         ("1e400", json!("string"), "no single type"),
         ("1767225600000", json!("long"), r#"{"s3mq.epoch": "milliseconds"}"#),
         ("1767225600.1234567", json!("double"), r#""seconds", "s3mq.truncate""#),
@@ -179,6 +180,15 @@ fn assert_same(kind: &Json, is_json: bool, sent: &str, got: &str) {
                 .for_each(|(sent, got)| assert_same(&kind["elementType"], is_json, sent.get(), got.get()));
         }
         None if is_json => assert_eq!(serde_json::from_str::<String>(got).unwrap(), sent),
+        None if kind == "double" && exactly(got) != exactly(sent) => {
+            let double: f64 = got.parse().unwrap();
+            assert!(
+                [format!("{double:.16e}"), format!("{double:.18e}")]
+                    .iter()
+                    .any(|long| exactly(long) == exactly(sent)),
+                "{sent}"
+            );
+        }
         None if exactly(sent).is_some() => assert_eq!(exactly(got), exactly(sent)),
         None => assert_eq!(got, sent),
     }

@@ -24,15 +24,18 @@ pub(crate) fn read_untyped(line: &[u8], levels: usize) -> Result<Value<'_>, RowE
     read_line(line, &mut Room::unlimited(), |parser| parser.tree(levels))
 }
 
-/// Turns a number into an integer or a double, if that keeps exactly its digits.
+/// Turns a number into an integer or a double, if these are its digits when it is printed.
 fn narrowed(value: Value<'_>) -> Value<'_> {
     let Value::Number(text) = &value else { return value };
     let is_same = |other: Value<'_>| Digits::of(&other).is_some_and(|own| Some(own) == Digits::of(&value));
     // A double halfway between two shortest spellings gets the even one from some writers, and the larger from others.
-    let is_shortest = |double: &f64| {
-        is_same(Value::Double(*double)) || is_same(Value::Number(format!("{double:e}").into()))
+    // C's `%.17g` and NumPy's `%.18e` print more digits than the double needs.
+    let is_printed = |double: &f64| {
+        let spellings = || [format!("{double:e}"), format!("{double:.16e}"), format!("{double:.18e}")];
+        is_same(Value::Double(*double))
+            || spellings().into_iter().any(|text| is_same(Value::Number(text.into())))
     };
-    let double = || text.parse().ok().filter(is_shortest).map(Value::Double);
+    let double = || text.parse().ok().filter(is_printed).map(Value::Double);
     text.parse().ok().map(Value::Integer).or_else(double).unwrap_or(value)
 }
 
