@@ -14,8 +14,22 @@ use crate::error::CoreError;
 use crate::log::entry::{Entry, commit_of_metadata};
 use crate::log::lake::Lake;
 
+const CHANGE_FEED_COLUMNS: [&str; 3] = ["_change_type", "_commit_version", "_commit_timestamp"];
+
 /// The table's `schemaString` with the columns of `given` that it lacks; `None` if it lacks none.
 pub(crate) fn with_columns(table: &Opened, given: &Schema) -> Result<Option<String>, String> {
+    let has_feed = table.protocol.supports("changeDataFeed", 4)
+        && table
+            .metadata
+            .configuration
+            .get("delta.enableChangeDataFeed")
+            .is_some_and(|on| on.eq_ignore_ascii_case("true"));
+    let is_reserved = |name: &&String| CHANGE_FEED_COLUMNS.iter().any(|own| own.eq_ignore_ascii_case(name));
+    if let Some(name) =
+        given.arrow().fields().iter().map(|field| field.name()).find(is_reserved).filter(|_| has_feed)
+    {
+        return Err(format!("its change data feed reserves the name `{name}`; rename that column"));
+    }
     let allows_ntz = table.protocol.supports("timestampNtz", 7);
     given.added_to(schema_string(&table.metadata)?, allows_ntz).map_err(|error| error.to_string())
 }

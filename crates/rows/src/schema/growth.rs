@@ -20,6 +20,69 @@ impl Schema {
         })?;
         Ok((grown != table).then(|| json.to_string()))
     }
+
+    /// This schema with the table's definition of each column that a small sample describes less exactly, as when a column
+    /// of doubles has only whole numbers or nulls there.
+    #[doc(hidden)]
+    pub fn deferring_to(&self, table: &Self) -> Result<Self, SchemaError> {
+        let mut json = delta::type_json(&self.root);
+        defer(&mut json, &table.root, &self.root);
+        Self::new(&json, delta::Purpose::Append, &[])
+    }
+
+    /// Why other clients may fail once this schema's new fields are added to the table.
+    #[doc(hidden)]
+    pub fn warnings_for(&self, table: &Self) -> Vec<String> {
+        let within_map = added_within_map("", &table.root, &self.root, false).map(|path| format!("the new field `{path}` is within a map, so deltalake 1.7 can't query or delete the earlier rows"));
+        let known = table.warnings();
+        within_map
+            .into_iter()
+            .chain(self.warnings().into_iter().filter(|warning| !known.contains(warning)))
+            .collect()
+    }
+}
+
+/// Gives the fields of `json`, the type of `given`, the table's definition where they only describe it less exactly.
+fn defer(json: &mut Json, table: &Field, given: &Field) {
+    for (index, child) in given.children.iter().enumerate().filter(|_| table.kind == given.kind) {
+        let Some(known) = table.child(child.name()) else { continue };
+        match given.kind {
+            Kind::Struct if is_sample_of(known, child) => json["fields"][index] = delta::field_json(known),
+            Kind::Struct => defer(&mut json["fields"][index]["type"], known, child),
+            _ => defer(&mut json[format!("{}Type", child.name())], known, child),
+        }
+    }
+}
+
+/// Whether `given` may have been proposed from values of the table's field, although it differs.
+fn is_sample_of(table: &Field, given: &Field) -> bool {
+    let values = |field: &Field| field.children.last().cloned();
+    // No proposal has these settings, so the user has chosen them.
+    let is_edited = given.settings.epoch.is_some() || given.settings.truncates;
+    given.is_nullable()
+        && !is_edited
+        && match (table.kind, given.kind) {
+            // A sample of nulls is proposed as JSON, and one of empty objects as a map of JSON.
+            _ if given.settings.is_json || table.settings.is_json => true,
+            (Kind::Struct, Kind::Map) => values(given).is_some_and(|values| values.settings.is_json),
+            (Kind::List, Kind::List) | (Kind::Map, Kind::Map) => {
+                values(table).zip(values(given)).is_some_and(|(table, given)| is_sample_of(&table, &given))
+            }
+            (Kind::Double | Kind::Decimal { .. }, Kind::Long)
+            | (Kind::Decimal { .. }, Kind::Double)
+            | (Kind::String, Kind::Date | Kind::Timestamp | Kind::TimestampNtz)
+            | (Kind::Map, Kind::Struct) => true,
+            (_, Kind::Long | Kind::Double) => table.settings.epoch.is_some(),
+            _ => false,
+        }
+}
+
+/// The path of a field that `given` adds to a struct within a map.
+fn added_within_map(path: &str, table: &Field, given: &Field, is_in_map: bool) -> Option<String> {
+    given.children.iter().find_map(|child| match (table.child(child.name()), given.path_of(path, child)) {
+        (Some(known), path) => added_within_map(&path, known, child, is_in_map || given.kind == Kind::Map),
+        (None, path) => is_in_map.then_some(path),
+    })
 }
 
 /// Adds the missing fields to `json`. `json` is the type that `table` was read from.

@@ -84,7 +84,7 @@ fn check(table: &Field, given: &Field, path: &str) -> Result<(), SchemaError> {
         (TRUNCATE, wanted.truncates && !own.truncates),
     ];
     if let Some((key, _)) = differences.iter().find(|(_, differs)| *differs) {
-        let remedy = "set the column's metadata with another Delta client, or use a new table";
+        let remedy = "remove it from your schema, or use a new table";
         return Err(SchemaError::column(path, format!("lacks your schema's {key} in the table; {remedy}")));
     }
     given.children.iter().try_for_each(|given| {

@@ -75,3 +75,26 @@ fn every_other_change_is_refused_by_name() {
     }
     assert!(only("timestamp_ntz").added_to(&table, true).unwrap().is_some());
 }
+
+#[test]
+fn a_column_that_a_sample_describes_less_exactly_stays_as_it_is() {
+    let table = record([("price", "double"), ("count", "long")]);
+    let mut given = record([("price", "long"), ("count", "string"), ("new", "date")]);
+    let grown = |given: &Json| {
+        schema(given).deferring_to(&schema(&table)).unwrap().added_to(&table.to_string(), false)
+    };
+    assert!(grown(&given).is_err());
+    given["fields"][1]["metadata"] = json!({ "s3mq.json": true });
+    let expected = schema(&record([("price", "double"), ("count", "long"), ("new", "date")]));
+    assert_eq!(Schema::for_appending(&grown(&given).unwrap().unwrap()).unwrap(), expected);
+}
+
+#[test]
+fn a_new_field_within_a_map_is_warned_of() {
+    let [old, new] = [record([("a", "long")]), record([("a", "long"), ("b", "long")])];
+    let in_map = |value: &Json| {
+        items(json!({ "type": "map", "keyType": "string", "valueType": value, "valueContainsNull": true }))
+    };
+    assert_eq!(schema(&in_map(&new)).warnings_for(&schema(&in_map(&old))).len(), 1);
+    assert!(schema(&items(new)).warnings_for(&schema(&items(old))).is_empty());
+}

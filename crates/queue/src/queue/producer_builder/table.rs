@@ -62,9 +62,19 @@ impl ProducerBuilder {
     ) -> Result<Option<String>, Error> {
         let Some((table, given)) = table.zip(self.schema.as_ref()) else { return Ok(None) };
         let refused = |reason| Error::from(Access::Write.refused(lake, reason));
+        let deferring = self
+            .add_columns
+            .then(|| given.deferring_to(table))
+            .transpose()
+            .map_err(|error| refused(error.to_string()))?;
+        let given = deferring.as_ref().unwrap_or(given);
         table.check_settings(given).map_err(|error| refused(error.to_string()))?;
         if self.add_columns {
-            return with_columns(opened, given).map_err(refused);
+            let grown = with_columns(opened, given).map_err(refused)?;
+            for warning in grown.iter().flat_map(|_| given.warnings_for(table)) {
+                tracing::warn!("in the table {}, {warning}", lake.describe());
+            }
+            return Ok(grown);
         }
         let Err(problem) = table.check_columns(given) else { return Ok(None) };
         // The option is named only if it would help.
