@@ -39,6 +39,8 @@ pub(crate) struct Splitter {
     csv_delimiter: Option<u8>,
     may_be_csv: bool,
     allows_cut_first_line: bool,
+    /// The number of the first line that seemed to begin a longer record.
+    first_fragment: Option<u64>,
 }
 
 impl Splitter {
@@ -55,6 +57,7 @@ impl Splitter {
             csv_delimiter: None,
             may_be_csv: true,
             allows_cut_first_line: false,
+            first_fragment: None,
         }
     }
 
@@ -152,6 +155,12 @@ impl Splitter {
                 }
                 take(line)?;
                 self.records += 1;
+                if self.first_fragment.is_none() && begins_longer_record(line) {
+                    let number = self.first_fragment.insert(self.records + self.blank_lines);
+                    tracing::warn!(
+                        "line {number} seems to begin a record of several lines, but each line is a message; write one record a line"
+                    );
+                }
             }
             start = end;
         }
@@ -209,6 +218,19 @@ fn check_first_line(line: &[u8], has_line_feed: bool) -> Result<(), &'static str
             Err("ends with CR alone; save it with LF or CRLF line endings")
         }
         _ => Ok(()),
+    }
+}
+
+/// Whether a line opens JSON or an XML element, and ends where a formatter would break it.
+#[inline]
+fn begins_longer_record(line: &[u8]) -> bool {
+    match line.trim_ascii() {
+        [b'{' | b'['] => true,
+        line @ [b'{' | b'[', .., b'{' | b'[' | b','] => is_unfinished_json(line),
+        [b'<', tag @ .., b'>'] => {
+            tag.first().is_some_and(u8::is_ascii_alphabetic) && !tag.contains(&b'>') && !tag.ends_with(b"/")
+        }
+        _ => false,
     }
 }
 
@@ -291,6 +313,19 @@ mod tests {
             for format in [Lines, LengthPrefixed] {
                 prop_assert_eq!(split(stream.as_bytes(), format, size), split(stream.as_bytes(), format, 100));
             }
+        }
+    }
+
+    #[test]
+    fn the_first_record_of_several_lines_is_noticed() {
+        for (input, line) in [
+            ("<a>\n<b/>\n</a>\n", Some(1)),
+            ("{}\n\n{\n}\n{\n", Some(3)),
+            ("<a>1</a>\n<b/>\n{},\n[x] y,\n", None),
+        ] {
+            let mut splitter = Splitter::new(PayloadFormat::Lines, 100);
+            splitter.feed(input.as_bytes(), |_| Ok(())).unwrap();
+            assert_eq!(splitter.first_fragment, line, "{input}");
         }
     }
 }
