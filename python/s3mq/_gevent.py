@@ -145,4 +145,7 @@ def wait(call: _native.Call[T], timeout: Seconds | None) -> T:
         waiters.calls.pop(token, None)
         if not waiters.calls:
             waiters.watcher.stop()
+            # The watcher refers to its hub, so both would outlive the hub's thread.
+            if not hub.main_hub:
+                _waiters.pop(hub).watcher.close()
         call.cancel()

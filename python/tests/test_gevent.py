@@ -182,3 +182,22 @@ def test_threads_of_the_pool_leave_no_files_open(python: Run) -> None:
 def test_eventlet_is_refused_by_name(python: Run) -> None:
     status, _, complaints = end(python("import eventlet; eventlet.monkey_patch(); import s3mq; s3mq.Queue('orders')"))
     assert status == 1 and "s3mq.UnsupportedError: eventlet has patched" in complaints, complaints
+
+
+def test_ended_threads_leave_no_descriptors_open(python: Run) -> None:
+    code = """
+        import gc, gevent, os, s3mq
+        from gevent.threadpool import ThreadPool
+
+        producer = s3mq.Queue("orders").producer(commit_interval=0.01)
+        before = len(os.listdir("/dev/fd"))
+        for _ in range(30):
+            pool = ThreadPool(1)
+            pool.apply(lambda: producer.send("a").result())
+            pool.kill()
+        while len(os.listdir("/dev/fd")) > before + 15:
+            gevent.sleep(0.05)
+            gc.collect()
+        producer.close()
+    """
+    assert end(python(PATCH + textwrap.dedent(code)))[0] == 0
