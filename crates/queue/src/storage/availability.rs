@@ -5,6 +5,7 @@
 //! Code that waits for something that *others* do, such as a consumer waiting for messages,
 //! must not count that time ([`AvailableTime`]). The time in which this process was frozen is no part of an outage.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -37,7 +38,7 @@ struct State {
     kept: Vec<Outage>,
     kept_ns: u64,
     /// The start and the grace of each large upload that is under way.
-    uploads: Vec<(u64, Duration)>,
+    uploads: Vec<(u64, Grace)>,
     /// The freezes of this process that happened while a request waited.
     freezes: Freezes,
 }
@@ -88,15 +89,15 @@ impl StoreStalls {
 #[derive(Debug)]
 pub(super) struct PendingRequest<'a>(&'a Availability);
 
+/// For how long an upload may be moving without any sign of it.
+pub(super) type Grace = Arc<Mutex<Duration>>;
+
 /// Marks a large upload, until this is dropped.
-pub(super) struct Excused<'a>(&'a Availability, (u64, Duration));
+pub(super) struct Excused<'a>(&'a Availability, Grace);
 
 impl Drop for Excused<'_> {
     fn drop(&mut self) {
-        let uploads = &mut self.0.state.lock().uploads;
-        if let Some(index) = uploads.iter().position(|upload| *upload == self.1) {
-            uploads.swap_remove(index);
-        }
+        self.0.state.lock().uploads.retain(|(_, grace)| !Arc::ptr_eq(grace, &self.1));
     }
 }
 
@@ -119,10 +120,9 @@ impl Availability {
     }
 
     /// Leaves up to `grace` of an upload's silence out of the current outage. If the upload fails, that time counts after all.
-    pub(super) fn excuse(&self, grace: Duration) -> Excused<'_> {
-        let upload = (monotonic_ns(), grace);
-        self.state.lock().uploads.push(upload);
-        Excused(self, upload)
+    pub(super) fn excuse(&self, grace: Grace) -> Excused<'_> {
+        self.state.lock().uploads.push((monotonic_ns(), grace.clone()));
+        Excused(self, grace)
     }
 
     /// Sleeps, and shows meanwhile that this process runs.
@@ -231,7 +231,7 @@ impl State {
         let excused = self
             .uploads
             .iter()
-            .map(|(began_ns, grace)| now_ns.saturating_sub(*began_ns).min(grace.as_nanos() as u64));
+            .map(|(began_ns, grace)| now_ns.saturating_sub(*began_ns).min(grace.lock().as_nanos() as u64));
         now_ns.saturating_sub(self.unanswered_since_ns).saturating_sub(excused.max().unwrap_or(0))
     }
 

@@ -63,11 +63,9 @@ impl HttpService for CountingService {
         } else {
             None
         };
-        let grace = upload.as_ref().map(|upload| upload.grace);
-        let _excused = grace.map(|grace| self.state.availability.excuse(grace));
-        request
-            .extensions_mut()
-            .insert(Sender { state: Some(self.state.clone()), grace: grace.unwrap_or_default() });
+        let grace = upload.as_ref().map(|upload| Arc::new(upload.grace.into()));
+        let _excused = grace.clone().map(|grace| self.state.availability.excuse(grace));
+        request.extensions_mut().insert(Sender { state: Some(self.state.clone()), grace });
         let asked_us = s3mq_clock::wall_us();
         // A cancelled GET of an entry counts as a miss.
         let purpose = Purpose::of(method.as_str(), uri.path(), uri.query(), Some(404));

@@ -90,7 +90,7 @@ impl Line {
 pub(super) struct Uploading<'a> {
     line: &'a Line,
     bytes: u64,
-    /// For how long the upload may be moving without any sign of it.
+    /// The grace with which the upload begins.
     pub(super) grace: Duration,
     began: Instant,
     _turn: Option<tokio::sync::MutexGuard<'a, ()>>,

@@ -4,7 +4,7 @@
 //! once it has run for the request timeout beyond what its bytes have paid for.
 //!
 //! The end of an upload can't be watched, since sockets and proxies buffer megabytes. So an upload gets a *grace* on top,
-//! which follows from the speed of the upload before it.
+//! which follows from the speed of the upload before it, and then from its own.
 
 use std::io;
 use std::pin::Pin;
@@ -22,6 +22,7 @@ use object_store::client::{
 use parking_lot::Mutex;
 use tokio::time::{Instant, Sleep, sleep_until};
 
+use super::availability::Grace;
 use super::connection::{ConnectionState, text};
 use super::line::{Direction, MIN_BYTES_PER_SECOND, is_large};
 
@@ -38,7 +39,7 @@ pub(super) type WatchBody = Arc<dyn Fn(HttpRequestBody) -> HttpResponseBody + Se
 #[derive(Clone, Default)]
 pub(super) struct Sender {
     pub(super) state: Option<Arc<ConnectionState>>,
-    pub(super) grace: Duration,
+    pub(super) grace: Option<Grace>,
 }
 
 /// Gives each request of a client the request timeout.
@@ -61,12 +62,20 @@ impl HttpService for Timed {
             state,
             began,
             paid_until: began.into(),
-            timeout: self.timeout.saturating_add(grace),
+            timeout: self.timeout,
+            first_grace: grace.as_ref().map_or(Duration::ZERO, |grace| *grace.lock()),
+            grace,
         });
         if request.body().content_length() > PIECE_BYTES {
             let attempt = attempt.clone();
             let watch = move |body| {
-                HttpResponseBody::new(Upload { body, left: Bytes::new(), attempt: attempt.clone() })
+                HttpResponseBody::new(Upload {
+                    body,
+                    left: Bytes::new(),
+                    buffered: 0,
+                    carried: 0,
+                    attempt: attempt.clone(),
+                })
             };
             request.extensions_mut().insert::<WatchBody>(Arc::new(watch));
         }
@@ -89,6 +98,8 @@ struct Attempt {
     began: Instant,
     /// Never in the future, so that a fast start doesn't pay for a dead connection.
     paid_until: Mutex<Instant>,
+    first_grace: Duration,
+    grace: Option<Grace>,
     timeout: Duration,
 }
 
@@ -101,9 +112,20 @@ impl Attempt {
             .min(*paid_until + Duration::from_secs_f64(bytes as f64 / MIN_BYTES_PER_SECOND) * sharing);
     }
 
+    /// Notes that the store takes the upload, and allows for the buffers to drain at half the speed so far.
+    fn note_speed(&self, carried: usize, buffered: usize) {
+        let (Some(state), Some(grace)) = (&self.state, &self.grace) else { return };
+        state.availability.answered();
+        let speed = carried as f64 / self.began.elapsed().as_secs_f64();
+        let draining = if speed < MIN_BYTES_PER_SECOND { 0.0 } else { 2.0 * buffered as f64 / speed };
+        *grace.lock() = Duration::from_secs_f64(draining).max(self.first_grace);
+    }
+
     fn deadline(&self) -> Instant {
         const NEVER: Duration = Duration::from_secs(1 << 30);
-        *self.paid_until.lock() + self.timeout.min(NEVER)
+        *self.paid_until.lock()
+            + self.timeout.min(NEVER)
+            + self.grace.as_ref().map_or(Duration::ZERO, |grace| *grace.lock())
     }
 
     fn poll_timeout(&self, timer: &mut Pin<Box<Sleep>>, context: &mut Context<'_>) -> Poll<HttpError> {
@@ -126,6 +148,9 @@ struct Upload {
     body: HttpRequestBody,
     /// The rest of the body's current frame.
     left: Bytes,
+    /// The bytes that the buffers took at once, and those that they took later, as the line made room.
+    buffered: usize,
+    carried: usize,
     attempt: Arc<Attempt>,
 }
 
@@ -134,7 +159,7 @@ impl Body for Upload {
     type Error = HttpError;
 
     fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Polled {
-        let Self { body, left, attempt } = self.get_mut();
+        let Self { body, left, attempt, buffered, carried } = self.get_mut();
         while left.is_empty() {
             let Some(frame) = ready!(Pin::new(&mut *body).poll_frame(context)) else {
                 return Poll::Ready(None);
@@ -143,8 +168,11 @@ impl Body for Upload {
         }
         let piece = left.split_to(left.len().min(PIECE_BYTES));
         attempt.moved(Direction::Up, piece.len());
-        if let Some(state) = attempt.state.as_ref().filter(|_| attempt.began.elapsed() > FILLING_BUFFERS) {
-            state.availability.answered();
+        if attempt.began.elapsed() <= FILLING_BUFFERS {
+            *buffered += piece.len();
+        } else {
+            *carried += piece.len();
+            attempt.note_speed(*carried, *buffered);
         }
         Poll::Ready(Some(Ok(Frame::data(piece))))
     }

@@ -66,3 +66,9 @@ async fn uploads_to_a_frozen_store_end() {
     try_join_all(["a", "b", "c", "d"].map(|key| put(&store, key))).await.unwrap_err();
     assert_eq!(elapsed().as_secs(), 120 + 60);
 }
+
+#[s3mq_testkit::test]
+async fn an_upload_has_time_to_leave_the_buffers() {
+    put(&connect(S3::default().line(5_000)).await, "a").await.unwrap();
+    assert_eq!(elapsed().as_secs(), 400);
+}
