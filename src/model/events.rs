@@ -453,7 +453,7 @@ fn explanation(reason: WaitReason) -> &'static str {
         WaitReason::Data => "there were no messages: producers set the pace",
         WaitReason::Reads => "messages were being fetched: the store sets the pace",
         WaitReason::Permits => {
-            "no handler had room: processing takes longer than producing; add consumers or --receivers"
+            "no handler had room: processing takes longer than producing; use more --consumers, with --subscription-type shared or key_shared"
         }
         WaitReason::Keys => {
             "the handler for the next key had no room while others had: a few keys have most of the messages"
