@@ -233,7 +233,14 @@ impl Step<'_> {
             taken.map_err(|problem| self.failed(&state.roles.0[index].name, problem))?;
             self.begin_drain(&mut state.roles);
             let interval_seconds = self.config.info.run.timeline.interval_seconds.as_f64();
-            self.console.step_progress(state.roles.received(), state.timeline.last(), interval_seconds);
+            // After the end of the schedule, the timeline's last row is stale, and the count shows the progress.
+            let is_on_schedule =
+                state.seconds(anchor) < Some(info.run.seconds_to_stream.as_f64() + interval_seconds);
+            self.console.step_progress(
+                state.roles.received(),
+                state.timeline.last().filter(|_| is_on_schedule),
+                interval_seconds,
+            );
         }
         // After a pause, all remaining events may have come before the tick that shows it.
         let _ = timeout(Duration::from_millis(1), ticks.next()).await;
