@@ -1,5 +1,6 @@
 //! Messages as a subscription delivers them.
 
+use crate::subscription::cursor::Failure;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -33,18 +34,6 @@ pub struct Messages {
     /// message, the one with the lower generation has lost it; a database can reject that consumer's writes
     /// by comparing generations.
     pub generation: u64,
-}
-
-/// How the last delivery of messages failed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Failure {
-    /// The message failed together with others, or it isn't known how it failed.
-    #[default]
-    Together,
-    /// A single message was dropped, or its ack timeout passed. Another message may have been the cause.
-    Dropped,
-    /// A single message was refused.
-    Refused,
 }
 
 impl Failure {

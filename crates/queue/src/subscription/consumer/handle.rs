@@ -14,9 +14,10 @@ use crate::consume::position::Position;
 use crate::error::CoreError;
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
+use crate::subscription::cursor::Failure;
 use crate::subscription::dead_letters::DeadLetters;
 use crate::subscription::directory;
-use crate::subscription::messages::{Failure, Messages};
+use crate::subscription::messages::Messages;
 use crate::subscription::ownership::{LEASE_POLL, Owner};
 
 /// What a consumer and its handlers share. [`crate::Subscription`] and [`crate::Receiver`] dereference to it.

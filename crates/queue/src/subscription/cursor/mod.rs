@@ -7,7 +7,7 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 
 pub(super) use self::ranges::{Offset, Ranges};
-use super::messages::Failure;
+
 use crate::consume::position::Position;
 
 /// An offset's bits for the number of the message; no data file has more.
@@ -56,6 +56,18 @@ pub(super) struct Cursor {
     due: Ranges<u32>,
     /// How messages have failed by themselves, as [`TRIED_ALONE`] or [`REFUSED_ALONE`].
     alone: Ranges<u32>,
+}
+
+/// How the last delivery of messages failed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Failure {
+    /// The message failed together with others, or it isn't known how it failed.
+    #[default]
+    Together,
+    /// A single message was dropped, or its ack timeout passed. Another message may have been the cause.
+    Dropped,
+    /// A single message was refused.
+    Refused,
 }
 
 const TRIED_ALONE: u32 = 1;
@@ -182,6 +194,12 @@ impl Cursor {
             Failure::Refused => REFUSED_ALONE,
         };
         self.done.gaps(offsets).for_each(|offsets| self.alone.insert(offsets, value));
+    }
+
+    /// After a crash, a message that was refused may have been delivered again, and have caused it.
+    pub(super) fn suspect_refused(&mut self) {
+        let failed = Vec::from_iter(self.alone.iter().map(|(offsets, _)| offsets.clone()));
+        failed.into_iter().for_each(|offsets| self.alone.insert(offsets, TRIED_ALONE));
     }
 
     pub(super) fn failure(&self, offset: Offset) -> Failure {

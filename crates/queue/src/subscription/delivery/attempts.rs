@@ -9,7 +9,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::subscription::SubscriptionOptions;
-use crate::subscription::messages::{Failure, Messages};
+use crate::subscription::cursor::Failure;
+use crate::subscription::messages::Messages;
 
 /// How long handlers may keep other messages before an isolated one is delivered all the same.
 const LONGEST_ISOLATION: Duration = Duration::from_secs(300);

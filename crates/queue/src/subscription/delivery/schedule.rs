@@ -21,7 +21,8 @@ use crate::consume::position::Position;
 use crate::consume::received::ReceivedBatch;
 use crate::error::CoreError;
 use crate::subscription::SubscriptionOptions;
-use crate::subscription::messages::{Failure, Messages};
+use crate::subscription::cursor::Failure;
+use crate::subscription::messages::Messages;
 use crate::subscription::slot::Slot;
 use crate::subscription::state::{Ended, SlotRecord, State};
 

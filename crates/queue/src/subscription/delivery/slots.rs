@@ -10,8 +10,9 @@ use uuid::Uuid;
 
 use super::redelivery::DueTimes;
 use crate::consume::position::Position;
+use crate::subscription::cursor::Failure;
 use crate::subscription::cursor::{Cursor, Offset, Ranges};
-use crate::subscription::messages::{Failure, Messages};
+use crate::subscription::messages::Messages;
 use crate::subscription::slot::{BySlot, Slot};
 use crate::subscription::state::SlotRecord;
 
@@ -100,6 +101,9 @@ impl Slots {
     /// Becomes the owner of a slot as its last owner left it.
     pub(super) fn take(&mut self, slot: Slot, record: &SlotRecord, max_redeliveries: Option<u32>) {
         let mut cursor = Cursor::from(&record.cursor);
+        if record.was_left {
+            cursor.suspect_refused();
+        }
         // Several owners in a row crashed, and the first two may not have saved their deliveries. Those
         // deliveries count too, as far as that leaves a message its last attempt.
         let limit = max_redeliveries.filter(|limit| record.was_left && *limit > 1);

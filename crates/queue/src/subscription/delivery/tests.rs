@@ -12,7 +12,8 @@ use super::{CloseReason, Delivery, Schedule, Step};
 use crate::consume::position::Position;
 use crate::consume::received::ReceivedBatch;
 use crate::data::parquet_file::{Chunk, Data};
-use crate::subscription::messages::{Failure, Messages};
+use crate::subscription::cursor::Failure;
+use crate::subscription::messages::Messages;
 use crate::subscription::slot::Slot;
 use crate::subscription::state::{SlotRecord, State};
 use crate::subscription::{SubscriptionOptions, SubscriptionType};
@@ -299,16 +300,18 @@ fn follow_the_model(seed: u64) {
             let is_dead = |one: Modelled| one.has_failed_alone && one.failures > limit;
             match schedule.next(random.random_range(1..8)) {
                 Step::Deliver(Delivery::Messages(next)) => {
-                    let next = deliver(&mut schedule, &mut [next].into(), usize::MAX).unwrap();
-                    for one in indexes(&next).map(|index| model[index]) {
-                        assert!(
-                            !one.is_done && !one.is_held && !is_dead(one),
-                            "seed {seed}: {one:?} is delivered"
-                        );
-                        assert_eq!(next.redeliveries, one.failures, "seed {seed}");
+                    let mut queue = [next].into();
+                    while let Some(next) = deliver(&mut schedule, &mut queue, usize::MAX) {
+                        for one in indexes(&next).map(|index| model[index]) {
+                            assert!(
+                                !one.is_done && !one.is_held && !is_dead(one),
+                                "seed {seed}: {one:?} is delivered"
+                            );
+                            assert_eq!(next.redeliveries, one.failures, "seed {seed}");
+                        }
+                        indexes(&next).for_each(|index| model[index].is_held = true);
+                        held.push(next);
                     }
-                    indexes(&next).for_each(|index| model[index].is_held = true);
-                    held.push(next);
                 }
                 Step::Bury(runs) => {
                     for index in runs.iter().flat_map(indexes) {

@@ -6,7 +6,8 @@ use tokio::time::Instant;
 
 use super::{Due, Schedule};
 use crate::subscription::SubscriptionType;
-use crate::subscription::messages::{Failure, Messages};
+use crate::subscription::cursor::Failure;
+use crate::subscription::messages::Messages;
 
 impl Schedule {
     /// Acknowledges messages. Returns how many were not acknowledged before.
