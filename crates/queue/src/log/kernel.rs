@@ -21,7 +21,7 @@ pub(crate) struct OnThisThread(Handle);
 pub(crate) fn engine(lake: &Lake) -> DefaultEngine<OnThisThread> {
     let executor = Arc::new(OnThisThread(Handle::current()));
     // Each of these GETs takes a connection. The kernel waits for them in order, so about half are in flight.
-    let at_once = NonZero::new(2 * lake.store().max_window()).unwrap_or(NonZero::<usize>::MIN);
+    let at_once = NonZero::new(2 * lake.store().max_backlog_gets()).unwrap_or(NonZero::<usize>::MIN);
     let builder = DefaultEngineBuilder::new(lake.log().root_object_store(None));
     builder.with_buffer_size(at_once).with_task_executor(executor).build()
 }

@@ -69,7 +69,7 @@ impl Lake {
                 Ok(ReadEntry { version, bytes, written_ms, asked })
             }
         };
-        let read = self.store().in_window(self.store().hedged(Hedge::BacklogGet, 0, get)).await;
+        let read = self.store().in_turn(self.store().hedged(Hedge::BacklogGet, 0, get)).await;
         Ok(read.map_err(|error| self.failed_entry(version, &error))?.0)
     }
 
@@ -257,7 +257,7 @@ impl Lake {
 
     /// Like `read_data_file`, for one of the many files of a backlog.
     pub(crate) async fn read_backlog_file(&self, key: &Path, size: u64) -> Body {
-        self.store().in_window(self.read_hedged(Hedge::BacklogGet, key, size)).await
+        self.store().in_turn(self.read_hedged(Hedge::BacklogGet, key, size)).await
     }
 
     /// The last `bytes` bytes of a data file of this size.

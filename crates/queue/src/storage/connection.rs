@@ -13,8 +13,8 @@ use super::outcome::{NO_SUCH_KEY, Outcome, is_transient};
 use super::purpose::{Purpose, Target};
 use super::requests::{RequestBreakdown, RequestRow};
 use super::store_clock::{LastDate, OffsetBounds};
+use super::throttle::Throttle;
 use super::uploads::calls_kms;
-use super::window::Window;
 
 /// Shared by the clients and the clones of one [`super::Store`].
 #[derive(Debug, Default)]
@@ -40,7 +40,7 @@ pub(super) struct ConnectionState {
     /// Notified of each write that was refused for lack of room.
     pub(super) full: tokio::sync::watch::Sender<()>,
     pub(super) hedging: Hedging,
-    pub(super) window: Window,
+    pub(super) throttle: Throttle,
     pub(super) line: Line,
     /// Why the store refused to send notifications.
     pub(super) notifications_refused: OnceLock<Refusal>,

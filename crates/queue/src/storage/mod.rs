@@ -30,10 +30,10 @@ mod requests;
 mod retry;
 mod round_trips;
 mod store_clock;
+mod throttle;
 mod transfer;
 mod uploads;
 mod variables;
-mod window;
 mod xml;
 
 use std::future::Future;

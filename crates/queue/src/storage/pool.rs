@@ -28,8 +28,8 @@ use super::config::{Config, Trust};
 use super::error::StoreError;
 use super::http_settings::build;
 use super::purpose::Target;
+use super::throttle::share_of_open_files;
 use super::transfer::timed;
-use super::window::share_of_open_files;
 
 /// How long a connection of a burst is kept without a request.
 const BURST_IDLE: Duration = Duration::from_secs(2);

@@ -169,7 +169,7 @@ impl RetryingStore {
                 let (result, outcome) = with_outcome(attempt()).await;
                 // Behind a proxy, a 503 may have no code.
                 if method == "GET" && (outcome.is_throttled() || outcome.status == Some(503)) {
-                    self.state.window.throttled(sent);
+                    self.state.throttle.throttled(sent);
                 }
                 let Err(error) = result else { return Some(result) };
                 let reads_as_absent =

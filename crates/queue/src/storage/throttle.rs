@@ -19,7 +19,7 @@ pub(super) fn share_of_open_files(parts: u64) -> usize {
 }
 
 #[derive(Debug)]
-pub(super) struct Window {
+pub(super) struct Throttle {
     permits: Semaphore,
     max: usize,
     state: Mutex<State>,
@@ -33,14 +33,14 @@ struct State {
     shrunk_at: Option<Instant>,
 }
 
-impl Default for Window {
+impl Default for Throttle {
     fn default() -> Self {
         // Each request needs a connection, and macOS allows a process only 256 open files by default.
         Self::of(share_of_open_files(4).clamp(MIN_IN_FLIGHT, MAX_IN_FLIGHT))
     }
 }
 
-impl Window {
+impl Throttle {
     fn of(max: usize) -> Self {
         let state = State { size: max as f64, issued: max, shrunk_at: None };
         Self { permits: Semaphore::new(max), max, state: Mutex::new(state) }
@@ -80,13 +80,13 @@ impl Window {
 impl Store {
     /// Runs one of many GETs when there is room for it. The GET keeps its place while it is retried. Poll the future without
     /// pauses, as a task does: other GETs wait for its place.
-    pub(crate) async fn in_window<T>(&self, request: impl Future<Output = T>) -> T {
-        self.state.window.run(request).await
+    pub(crate) async fn in_turn<T>(&self, request: impl Future<Output = T>) -> T {
+        self.state.throttle.run(request).await
     }
 
-    /// The most GETs that [`Store::in_window`] runs at once.
-    pub(crate) fn max_window(&self) -> usize {
-        self.state.window.max
+    /// The most GETs that [`Store::in_turn`] runs at once.
+    pub(crate) fn max_backlog_gets(&self) -> usize {
+        self.state.throttle.max
     }
 }
 
@@ -101,7 +101,7 @@ mod tests {
 
     /// Sends 5,000 GETs of 30 ms to a store that throttles those beyond `capacity` at once. Returns the most in flight
     /// during the last thousand, and how many attempts were throttled.
-    async fn send(window: &Window, capacity: usize) -> (usize, usize) {
+    async fn send(window: &Throttle, capacity: usize) -> (usize, usize) {
         let [in_flight, most, throttled] = &[0; 3].map(Cell::new);
         let get = |number| async move {
             loop {
@@ -124,7 +124,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_window_shrinks_to_what_the_store_takes_and_grows_back() {
-        let window = Window::of(64);
+        let window = Throttle::of(64);
         assert_eq!(send(&window, usize::MAX).await, (64, 0));
         let (most, throttled) = send(&window, 15).await;
         assert!((15..=18).contains(&most) && throttled < 500, "{most} in flight, {throttled} throttled");
