@@ -22,7 +22,7 @@ use s3mq_queue::{
     SubscriptionName, SubscriptionType,
 };
 
-/// How much of the data files is fetched ahead of the output.
+/// How much of the data files is fetched ahead of the output, unless more raises the throughput.
 const INFLIGHT_BYTES: usize = 20 << 20;
 /// How often a subscription is checked for having reached the tip: the version that was the latest at the start.
 const TIP_CHECK_INTERVAL: Duration = Duration::from_millis(200);
@@ -161,7 +161,7 @@ impl Receiver<'_> {
             .start(start)
             .keys(self.options.prints_keys())
             .rows(self.options.rows)
-            .max_inflight_bytes(INFLIGHT_BYTES)
+            .initial_inflight_bytes(INFLIGHT_BYTES)
             .skip_change_commits(self.options.skip_change_commits)
             .ignore_removes(self.options.ignore_removes);
         if let Some(column) = &self.options.key {
@@ -231,7 +231,7 @@ impl Receiver<'_> {
             .start(start)
             .keys(options.prints_keys())
             .rows(options.rows)
-            .max_inflight_bytes(INFLIGHT_BYTES)
+            .initial_inflight_bytes(INFLIGHT_BYTES)
             .skip_change_commits(options.skip_change_commits)
             .ignore_removes(options.ignore_removes)
             .lease(options.lease_seconds.as_duration())

@@ -122,11 +122,9 @@ pub(crate) struct FlowArgs {
     pub(crate) max_inflight_messages: u64,
 
     /// Most bytes of data files that a consumer fetches ahead of delivering them. The same limit applies to their
-    /// decoded size
-    #[arg(long, value_name = "BYTES",
-          default_value_t = ConsumerSettings::default().max_inflight_bytes as u64,
-          value_parser = parse_bytes, help_heading = "Flow")]
-    pub(crate) max_inflight_bytes: u64,
+    /// decoded size [default: 64 MiB, and up to 224 MiB while more raises the throughput]
+    #[arg(long, value_name = "BYTES", value_parser = parse_bytes, help_heading = "Flow")]
+    pub(crate) max_inflight_bytes: Option<u64>,
 
     /// Skip each version that deletes, updates or restores rows, with a warning, instead of stopping. No row is delivered twice,
     /// but new rows of such a version are left out too. Overrides --ignore-removes

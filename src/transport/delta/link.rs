@@ -1,5 +1,6 @@
 //! A role's connection to its table, and the requests that it has sent.
 
+use s3mq_queue::storage::Transferred;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
@@ -48,7 +49,7 @@ impl Link {
             running: loads(role, counters(&sent, &self.opening)),
         };
         let [uploads, downloads] = store.transfers();
-        let (bytes, busy) = if role == Kind::Consumer { downloads } else { uploads };
+        let Transferred { bytes, busy, .. } = if role == Kind::Consumer { downloads } else { uploads };
         // The time in which the store was down says nothing about its bandwidth.
         let seconds = busy.saturating_sub(store.availability().unanswered()).as_secs_f64();
         Traffic {

@@ -98,7 +98,9 @@ impl Topic for Table {
         options.from_snapshot = args.start == StartAt::Snapshot;
         options.poll = args.poll.policy(&args.commit).map_err(Failure::usage)?;
         options.max_inflight_messages = args.flow.max_inflight_messages as usize;
-        options.max_inflight_bytes = args.flow.max_inflight_bytes as usize;
+        if let Some(bytes) = args.flow.max_inflight_bytes {
+            (options.max_inflight_bytes, options.widens) = (bytes as usize, false);
+        }
         options.skip_change_commits = args.flow.skip_change_commits;
         options.ignore_removes = args.flow.ignore_removes;
         options.anchor = anchor.clone();

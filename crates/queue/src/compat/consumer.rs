@@ -43,6 +43,7 @@ impl From<(ConsumerOptions, &Lake)> for consumer::ConsumerOptions {
         with_fields! {
             options => start, poll, max_inflight_messages, max_inflight_bytes, ignore_removes, anchor;
             with_keys: lake.with_keys,
+            widens: false,
             reading: if lake.with_rows { Reading::ANY } else { Reading::default() },
             ..Self::default()
         }

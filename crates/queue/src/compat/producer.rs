@@ -73,7 +73,7 @@ impl From<ProducerOptions> for producer::ProducerOptions {
             options =>
             producer_id, data_format, columns, max_inflight_batches, anchor, checkpoint_interval,
             group_commit, append_to_existing, notices;
-            checkpoint_hook: options.checkpoint_by.into_hook(), ..Self::default()
+            checkpoint_hook: options.checkpoint_by.into_hook(), widens: false, ..Self::default()
         }
     }
 }

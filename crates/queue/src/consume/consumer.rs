@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use super::discovery::Poll;
 use super::fetch::{Fetch, Fetched, confirm_entry};
 use super::history::History;
-use super::inflight::Bounds;
+use super::inflight::{Bounds, ReadAhead};
 use super::left_out::{LeftOutWarning, warn_of_skipped};
 use super::position::Position;
 use super::received::{LostFile, Received};
@@ -27,6 +27,7 @@ use crate::error::CoreError;
 use crate::log::cleaned::held_no_message;
 use crate::log::entry::{Add, EndOfStream, Entry};
 use crate::log::lake::Lake;
+use crate::storage::Direction;
 use crate::table::access::Access;
 use crate::table::live_files::{Order, timed_live_files};
 use crate::table::open::open;
@@ -62,6 +63,8 @@ pub struct ConsumerOptions {
     pub poll: Poll,
     pub max_inflight_messages: usize,
     pub max_inflight_bytes: usize,
+    /// Whether more bytes may be in flight while that raises the throughput.
+    pub widens: bool,
     pub ignore_removes: bool,
     /// Whether to deliver nothing of a version that removes rows.
     pub skip_change_commits: bool,
@@ -82,6 +85,7 @@ impl Default for ConsumerOptions {
             poll: Poll::Adaptive { expected: Duration::from_secs(1) },
             max_inflight_messages: 2_000_000,
             max_inflight_bytes: 64 << 20,
+            widens: true,
             ignore_removes: false,
             skip_change_commits: false,
             with_keys: false,
@@ -133,6 +137,7 @@ pub(crate) struct Consumer {
     cold_open: Option<Duration>,
     /// Whether the next data file waits for room within the in-flight limits.
     is_full: Arc<AtomicBool>,
+    read_ahead: ReadAhead,
     is_at_end: watch::Receiver<bool>,
     /// The next item to deliver, while it is being fetched.
     head: Option<Next>,
@@ -277,11 +282,13 @@ impl Consumer {
         let (asked, is_full) = (Arc::new(Notify::new()), Arc::new(AtomicBool::new(false)));
         let prefetches = selection.as_ref().is_none_or(|selection| selection.wants_all);
         let wants_versions = selection.is_some();
+        let window = lake.store().window(Direction::Down, options.max_inflight_bytes, options.widens);
+        let (bounds, read_ahead) = Bounds::new(options.max_inflight_messages, window);
         let mut follower = Follower {
             tail: Tail::from(lake.clone(), latest, next_entry, &options, prefetches, asked.clone()),
             lake: lake.clone(),
             anchor: options.anchor,
-            bounds: Bounds::new(options.max_inflight_messages, options.max_inflight_bytes),
+            bounds,
             is_full: is_full.clone(),
             selection,
             skip_change_commits: options.skip_change_commits,
@@ -306,6 +313,7 @@ impl Consumer {
             missing_history,
             cold_open,
             is_full,
+            read_ahead,
             is_at_end,
             head: None,
             fetching: (None, Duration::ZERO),
@@ -417,7 +425,12 @@ impl Consumer {
     /// Waits until the next item is known, or the queue has stopped. Its data file may still have to be fetched. Cancel safe.
     pub(crate) async fn find_next(&mut self) {
         while self.head.is_none() {
-            let Some(next) = self.coming.recv().await else { return };
+            let next = tokio::select! {
+                biased;
+                next = self.coming.recv() => next,
+                () = self.read_ahead.narrow_when_idle() => continue,
+            };
+            let Some(next) = next else { return };
             if let Next::Ready(Ok(Followed::Skipped { version, files })) = &next {
                 // Warn on delivery, because the follower may read far ahead of what is ever delivered.
                 warn_of_skipped(&self.lake, *version, *files);
@@ -434,7 +447,11 @@ impl Consumer {
         // A fetch stays in `head` until it is complete, so that it isn't lost if this call is dropped.
         if let Some(Next::Fetching(FetchTask(fetch))) = &mut self.head {
             let since = *self.fetching.0.get_or_insert_with(Instant::now);
-            let Fetched { received, layout, rest } = fetch.await.map_err(CoreError::from).flatten()?;
+            let Fetched { received, layout, download, rest } =
+                fetch.await.map_err(CoreError::from).flatten()?;
+            if let Some(download) = download {
+                self.read_ahead.delivered(download, since.elapsed());
+            }
             if let Received::Batch(batch) = &received {
                 self.left_out.check(&self.lake, &layout, batch.nulls);
             }
@@ -600,6 +617,7 @@ impl Follower {
                 add: Add { origin: add.whole_origin(), ..add },
                 rows_delivered: 0,
                 fetched_bytes: None,
+                download: None,
                 decoding: None,
             };
             self.coming.send(Next::Fetching(FetchTask(tokio::spawn(fetch.run())))).await?;

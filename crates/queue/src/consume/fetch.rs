@@ -13,7 +13,7 @@ use futures::future::OptionFuture;
 use object_store::path::Path;
 
 use super::discovery::Prefetched;
-use super::inflight::Room;
+use super::inflight::{Download, Room};
 use super::position::Position;
 use super::received::{LostFile, Received, ReceivedBatch};
 use crate::blocking::offload;
@@ -58,6 +58,7 @@ pub(crate) struct Fetch {
     pub rows_delivered: u64,
     /// The size of the last answer; `None` if the file wasn't there.
     pub fetched_bytes: Option<u64>,
+    pub download: Option<Download>,
     pub decoding: Option<Decoding>,
 }
 
@@ -66,6 +67,8 @@ pub(crate) struct Fetched {
     pub received: Received,
     /// The columns that were read.
     pub layout: Arc<Layout>,
+    /// Set for a file's first part.
+    pub download: Option<Download>,
     pub rest: Option<Box<Fetch>>,
 }
 
@@ -147,9 +150,12 @@ impl Fetch {
         self.room.decode(Some(0)).await;
         match part {
             Ok((decoded, fetched_us, decoded_us)) => Ok(self.received(decoded, fetched_us, decoded_us)),
-            Err(reason) => {
-                Ok(Fetched { layout: self.layout.clone(), received: self.lost(reason), rest: None })
-            }
+            Err(reason) => Ok(Fetched {
+                layout: self.layout.clone(),
+                received: self.lost(reason),
+                download: None,
+                rest: None,
+            }),
         }
     }
 
@@ -216,6 +222,7 @@ impl Fetch {
 
     /// Fetches the file, and waits for room to decode it.
     async fn fetch(&mut self, key: &Path, size: Option<u64>) -> Attempt<Decoding> {
+        let asked = tokio::time::Instant::now();
         // A GET that was sent before the commit may have found nothing, or a part of the file.
         let file = match OptionFuture::from(self.prefetched.take()).await.flatten() {
             Some(file) if file.len() as u64 == self.add.size => Some(file),
@@ -225,7 +232,7 @@ impl Fetch {
         let Some(file) = file else {
             return Ok(Err("it is no longer there".to_owned()));
         };
-        let fetched_us = self.anchor.now_us();
+        let (fetched_us, took) = (self.anchor.now_us(), asked.elapsed());
         let file_bytes = file.len();
         if let Some(size) = size.filter(|size| *size != file_bytes as u64) {
             return Ok(Err(format!("it has {file_bytes} bytes instead of {size}")));
@@ -243,6 +250,8 @@ impl Fetch {
         }
         let deleted = deleted_rows(&self.lake, &self.add).await?;
         let decoded_bytes = opened.decoded_bytes();
+        let bytes = file_bytes.max(decoded_bytes.unwrap_or(0).min(u32::MAX.into()) as usize);
+        self.download = Some(Download { bytes, took });
         let max_part_bytes = self.room.decode(decoded_bytes).await;
         let part_bytes = decoded_bytes.map_or(max_part_bytes, |bytes| max_part_bytes.min(bytes as usize));
         let decoder = opened.decoder(self.rows_delivered, max_part_bytes).without(deleted);
@@ -305,9 +314,9 @@ impl Fetch {
         };
         self.rows_delivered += decoded.rows;
         self.next = self.next.skip(batch.len() as u64);
-        let layout = self.layout.clone();
+        let (layout, download) = (self.layout.clone(), self.download.take());
         let rest = (!decoded.is_last).then(|| Box::new(self));
-        Fetched { received: Received::Batch(batch), layout, rest }
+        Fetched { received: Received::Batch(batch), layout, download, rest }
     }
 
     fn lost(self, mut reason: String) -> Received {

@@ -1,8 +1,12 @@
 //! Limits on the data that is fetched and not delivered yet.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+
+use crate::storage::Window;
 
 /// The permits of a file for messages, bytes and decoded bytes, held until all its messages are dropped. `None` if the file
 /// wasn't fetched within [`Bounds`]; the semaphores are never closed.
@@ -23,11 +27,12 @@ pub(crate) struct Bounds {
 }
 
 impl Bounds {
-    pub(crate) fn new(messages: usize, bytes: usize) -> Self {
+    pub(crate) fn new(messages: usize, window: Window) -> (Self, ReadAhead) {
         // The first file has none to wait for: its sender is dropped at once.
         let (_, last) = oneshot::channel();
-        let [bytes, decoded_bytes] = [bytes; 2].map(Pool::new);
-        Self { messages: Pool::new(messages), bytes, decoded_bytes, last }
+        let pools = [window.bytes(); 2].map(Pool::new);
+        let [bytes, decoded_bytes] = pools.clone();
+        (Self { messages: Pool::new(messages), bytes, decoded_bytes, last }, ReadAhead { window, pools })
     }
 
     /// Waits until there is room to fetch a file. A file that is larger than a bound takes all of it, so no other is in
@@ -38,6 +43,36 @@ impl Bounds {
         let before = std::mem::replace(&mut self.last, last);
         let pool = self.decoded_bytes.clone();
         Room { fetched, decoded: None, part_bytes: 0, pool, in_flight: None, before, next: Some(next) }
+    }
+}
+
+/// The room that a file needed, as it is or decoded, and how long it took to fetch.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Download {
+    pub bytes: usize,
+    pub took: Duration,
+}
+
+/// Keeps the bounds on bytes at the size of a window.
+#[derive(Debug)]
+pub(crate) struct ReadAhead {
+    window: Window,
+    pools: [Pool; 2],
+}
+
+impl ReadAhead {
+    pub(crate) fn delivered(&mut self, Download { bytes, took }: Download, waited: Duration) {
+        self.window.passed(bytes, took, waited);
+        self.resize();
+    }
+
+    pub(crate) async fn narrow_when_idle(&mut self) {
+        self.window.narrow_when_idle().await;
+        self.resize();
+    }
+
+    fn resize(&self) {
+        self.pools.iter().for_each(|pool| pool.resize(self.window.bytes()));
     }
 }
 
@@ -62,9 +97,10 @@ impl Room {
         if let Some(_passed_on) = self.next.take() {
             let _ = (&mut self.before).await;
             self.decoded = self.pool.take(bytes.unwrap_or(u64::MAX)).await;
-            self.part_bytes = match bytes.filter(|bytes| *bytes <= u64::from(self.pool.size)) {
+            let room = self.decoded.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
+            self.part_bytes = match bytes.filter(|bytes| *bytes <= room as u64) {
                 Some(bytes) => 2 * bytes as usize + SPARE_BYTES,
-                None => (self.pool.size / 2).max(1) as usize,
+                None => (room / 2).max(1),
             };
         }
         self.part_bytes
@@ -84,17 +120,60 @@ impl Room {
 #[derive(Clone, Debug)]
 struct Pool {
     semaphore: Arc<Semaphore>,
-    size: u32,
+    size: Arc<Mutex<Size>>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Size {
+    wanted: usize,
+    /// The permits that exist, taken or not. The next taker removes those beyond `wanted`.
+    issued: usize,
 }
 
 impl Pool {
     fn new(size: usize) -> Self {
-        let size = size.clamp(1, u32::MAX as usize) as u32;
-        Self { semaphore: Arc::new(Semaphore::new(size as usize)), size }
+        let pool = Self { semaphore: Arc::new(Semaphore::new(0)), size: Arc::default() };
+        pool.resize(size);
+        pool
     }
 
+    fn resize(&self, wanted: usize) {
+        let (mut size, wanted) = (self.size.lock(), wanted.clamp(1, u32::MAX as usize));
+        self.semaphore.add_permits(wanted.saturating_sub(size.issued));
+        *size = Size { wanted, issued: size.issued.max(wanted) };
+    }
+
+    /// Only one call may wait at a time.
     async fn take(&self, amount: u64) -> Option<OwnedSemaphorePermit> {
-        let amount = amount.min(u64::from(self.size)) as u32;
-        self.semaphore.clone().acquire_many_owned(amount).await.ok()
+        let Size { wanted, issued } = *self.size.lock();
+        let amount = amount.min(wanted as u64) as usize;
+        let mut taken =
+            self.semaphore.clone().acquire_many_owned((amount + issued - wanted) as u32).await.ok()?;
+        let mut size = self.size.lock();
+        // The pool may have grown again meanwhile.
+        let surplus = (issued - wanted).min(size.issued - size.wanted);
+        size.issued -= surplus;
+        taken.split(surplus)?.forget();
+        taken.split(amount)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[test]
+    fn a_pool_shrinks_as_its_permits_come_back() {
+        let pool = Pool::new(2);
+        let take = |amount| pool.take(amount).now_or_never().flatten();
+        pool.resize(8);
+        let held = take(6).unwrap();
+        pool.resize(4);
+        assert!(take(1).is_none());
+        drop(held);
+        assert_eq!(take(100).unwrap().num_permits(), 4);
+        assert_eq!(pool.semaphore.available_permits(), 4);
     }
 }

@@ -5,6 +5,7 @@ pub(crate) mod cadence;
 pub(crate) mod checkpointer;
 pub(crate) mod fence;
 mod group_commit;
+mod inflight;
 pub(crate) mod notice;
 pub(crate) mod patience;
 pub(crate) mod preload;

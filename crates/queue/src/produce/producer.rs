@@ -21,9 +21,10 @@ use uuid::Uuid;
 
 use super::checkpointer::{CheckpointHook, Checkpointer};
 use super::group_commit::{CommittedBy, GroupCommit, KnownTip};
+use super::inflight::InFlight;
 use super::notice::{Notice, notify};
 use super::patience::Patience;
-use super::upload::{Append, Naming, UploadWindow, store_batch};
+use super::upload::{Append, Naming, store_batch};
 use crate::data::batch::Batch;
 use crate::data::columns::OptionalColumn;
 use crate::data::parquet_file::DataFormat;
@@ -51,6 +52,8 @@ pub struct ProducerOptions {
     /// The column with the keys of the rows.
     pub key: Option<String>,
     pub max_inflight_batches: usize,
+    /// Whether more batches may be in flight while that raises the throughput.
+    pub(crate) widens: bool,
     pub anchor: Anchor,
     pub checkpoint_interval: u64,
     pub(crate) checkpoint_hook: Option<CheckpointHook>,
@@ -82,6 +85,7 @@ impl Default for ProducerOptions {
             schema: None,
             key: None,
             max_inflight_batches: 4,
+            widens: true,
             anchor: Anchor::now(),
             checkpoint_interval: 1000,
             checkpoint_hook: None,
@@ -349,8 +353,8 @@ impl Pipeline {
         commits: Commits,
         mut incoming: mpsc::Receiver<(u64, Batch)>,
     ) -> Result<Appended, CoreError> {
-        let max_inflight = self.options.max_inflight_batches.max(1);
-        let mut window = UploadWindow::new(max_inflight);
+        let mut in_flight =
+            InFlight::new(self.lake.store(), self.options.max_inflight_batches, self.options.widens);
         let mut idle = Some(commits);
         let mut commit: Option<Commit> = None;
         let mut committing: Vec<StoredFile> = Vec::new();
@@ -386,8 +390,7 @@ impl Pipeline {
                 has_looked = true;
                 commit = Some(catch_up(commits));
             }
-            let has_room = uploads.len() + stored.len() + committing.len() < max_inflight
-                && window.admits(uploads.len());
+
             tokio::select! {
                 biased;
                 Some((mut commits, committed)) = OptionFuture::from(commit.as_mut()), if commit.is_some() => {
@@ -396,19 +399,20 @@ impl Pipeline {
                     idle = Some(commits);
                     if let Some(landed) = committed? {
                         self.count(landed, &committing);
+                        in_flight.committed(committing.len());
                         committing.clear();
                     }
                 }
                 Some(file) = uploads.next(), if !uploads.is_empty() => {
                     let file = file?;
-                    window.stored(&file);
+                    in_flight.stored(&file);
                     stored.push(file);
                     // With group commit, any producer may commit the file from now on.
                     if self.announced_after.is_some() {
                         self.committing.send_modify(|batches| *batches += 1);
                     }
                 }
-                batch = incoming.recv(), if open && has_room => match batch {
+                batch = incoming.recv(), if open && in_flight.has_room() => match batch {
                     Some((first_seq, batch)) => {
                         if batch.schema() != self.options.schema.as_ref() {
                             new_schema = batch.schema().cloned();
@@ -418,10 +422,12 @@ impl Pipeline {
                         let anchor = self.options.anchor.clone();
                         let after = self.announced_after.as_ref().map(KnownTip::get);
                         let naming = after.map_or(Naming::Predictable, Naming::Announced);
+                        in_flight.began(&batch);
                         uploads.push_back(store_batch(lake, self.by, format, anchor, first_seq, batch, naming));
                     }
                     None => open = false,
                 },
+                () = in_flight.window.narrow_when_idle(), if open => {}
                 else => break,
             }
         }

@@ -80,30 +80,6 @@ pub(crate) async fn store_batch(
     Ok(StoredFile { path, size, data_bytes: bytes as u64, origin, stamps, stats, upload })
 }
 
-/// How many uploads run at once. On a thin line they only delay each other, and a file that waits minutes for its commit
-/// has to be stored again.
-pub(super) struct UploadWindow {
-    size: usize,
-    max: usize,
-}
-
-impl UploadWindow {
-    const SLOW_US: i64 = 10_000_000;
-
-    pub(super) fn new(max: usize) -> Self {
-        Self { size: max, max }
-    }
-
-    pub(super) fn admits(&self, uploads: usize) -> bool {
-        uploads < self.size
-    }
-
-    pub(super) fn stored(&mut self, file: &StoredFile) {
-        let is_slow = file.stamps.stored_us - file.stamps.encoded_us > Self::SLOW_US;
-        self.size = if is_slow { self.size / 2 } else { self.size.saturating_add(1) }.clamp(1, self.max);
-    }
-}
-
 /// A commit that adds files of our own.
 pub(crate) struct Append {
     pub commit_id: Uuid,

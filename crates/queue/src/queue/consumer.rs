@@ -65,8 +65,16 @@ impl ConsumerBuilder {
         self
     }
 
-    /// How many bytes of data files are fetched ahead; 64 MiB by default.
+    /// How many bytes of data files are fetched ahead. By default that is 64 MiB, and up to 224 MiB while fetching more
+    /// raises the throughput.
     pub fn max_inflight_bytes(mut self, bytes: usize) -> Self {
+        self.options.widens = false;
+        self.initial_inflight_bytes(bytes)
+    }
+
+    /// Replaces the 64 MiB from which the default widens.
+    #[doc(hidden)]
+    pub fn initial_inflight_bytes(mut self, bytes: usize) -> Self {
         self.options.max_inflight_bytes = bytes.max(1);
         self
     }

@@ -113,6 +113,11 @@ impl SubscriptionBuilder {
         Self { reading: self.reading.max_inflight_bytes(bytes), ..self }
     }
 
+    #[doc(hidden)]
+    pub fn initial_inflight_bytes(self, bytes: usize) -> Self {
+        Self { reading: self.reading.initial_inflight_bytes(bytes), ..self }
+    }
+
     /// See [`ConsumerBuilder::key`]. The subscription remembers the column, and refuses another one.
     /// `KeyShared` needs it for rows whose table names no key column.
     pub fn key(self, column: &str) -> Self {

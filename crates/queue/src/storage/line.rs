@@ -17,7 +17,7 @@ pub(super) fn is_large(bytes: u64) -> bool {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Direction {
+pub(crate) enum Direction {
     Up,
     Down,
 }
@@ -38,6 +38,19 @@ struct Usage {
     bytes: u64,
     busy_since: Option<Instant>,
     busy_before: Duration,
+    held_back: Duration,
+}
+
+/// The large uploads or downloads of a connection.
+#[derive(Clone, Copy, Debug)]
+#[doc(hidden)]
+#[non_exhaustive]
+pub struct Transferred {
+    pub bytes: u64,
+    /// The time in which any was under way.
+    pub busy: Duration,
+    /// The time in which a window was too narrow and couldn't widen.
+    pub held_back: Duration,
 }
 
 impl Usage {
@@ -69,9 +82,17 @@ impl Line {
         }
     }
 
-    /// The bytes of large uploads and the time in which any was under way, and the same for downloads.
-    pub(super) fn totals(&self) -> [(u64, Duration); 2] {
-        self.usage.each_ref().map(Mutex::lock).map(|usage| (usage.bytes, usage.busy()))
+    pub(super) fn held_back(&self, direction: Direction, time: Duration) {
+        self.usage[direction as usize].lock().held_back += time;
+    }
+
+    /// The uploads and the downloads.
+    pub(super) fn totals(&self) -> [Transferred; 2] {
+        self.usage.each_ref().map(Mutex::lock).map(|usage| Transferred {
+            bytes: usage.bytes,
+            busy: usage.busy(),
+            held_back: usage.held_back,
+        })
     }
 
     /// Waits until a large upload may begin.

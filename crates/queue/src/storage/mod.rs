@@ -34,6 +34,7 @@ mod throttle;
 mod transfer;
 mod uploads;
 mod variables;
+mod window;
 mod xml;
 
 use std::future::Future;
@@ -60,6 +61,9 @@ pub(crate) use error::{CHECK, Cause, StoreError};
 pub(crate) use freezes::{Freezes, LOOK_INTERVAL};
 pub(crate) use hedge::Hedge;
 pub use lake_path::{LakePath, Prefix};
+pub(crate) use line::Direction;
+#[doc(hidden)]
+pub use line::Transferred;
 pub(crate) use notifications::Created;
 pub(crate) use observed_reads::{ObservedReads, ReadObserver};
 pub(crate) use outcome::RequestFailed;
@@ -78,6 +82,7 @@ pub(crate) use store_clock::MAX_SKEW_MS;
 pub use store_clock::StoreClock;
 pub use uploads::UploadSettings;
 pub(crate) use variables::Variables;
+pub(crate) use window::{SLOW_TRANSFER, Window};
 
 pub use crate::compat::StorageError;
 pub use crate::compat::storage::{if_match_creates, preflight, preflight_for, round_trips, round_trips_of};
@@ -386,9 +391,9 @@ impl Store {
         self.state.requests.lock().all.clone()
     }
 
-    /// The bytes of large uploads and the time in which any was under way, and the same for downloads.
+    /// The large uploads and the large downloads.
     #[doc(hidden)]
-    pub fn transfers(&self) -> [(u64, Duration); 2] {
+    pub fn transfers(&self) -> [Transferred; 2] {
         self.state.line.totals()
     }
 

@@ -7,6 +7,7 @@ mod common;
 mod cancellation;
 mod faults;
 mod front_door;
+mod heavy;
 mod layers;
 mod lease;
 mod queue;

@@ -1,0 +1,242 @@
+//! How many bytes of data files a producer or a consumer has in flight. One connection to S3 carries under 100 MB/s, so a
+//! heavy topic needs many transfers at once. On a line that is full, more transfers only take memory.
+//!
+//! A window decides after each *round*, in which about its size has passed through it. It doubles if much of it was in
+//! transfer, and the program waited for that. It halves if little was in transfer,
+//! or if the last doubling has only made each transfer slower.
+
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::Instant;
+
+use super::Store;
+use super::connection::ConnectionState;
+use super::line::Direction;
+
+/// By how much all windows of a process may widen together. Encoding and decoding can double the memory of a file.
+const MAX_EXTRA_BYTES: u64 = 160 << 20;
+/// They also keep to the process's memory divided by this.
+const PARTS_OF_THE_MEMORY: u64 = 8;
+/// The shares of a window that are in transfer, on average, when it is too narrow and too wide. Even in a full window,
+/// about half of the files wait for an earlier file or for their commit.
+const BUSY: f64 = 0.3;
+const IDLE: f64 = 0.08;
+/// A program that waits for less than this share of a round has nothing to gain.
+const MIN_WAIT: f64 = 0.1;
+/// A window stays wider if the throughput rose by this share of the widening.
+const MIN_GAIN: f64 = 0.1;
+/// For how many rounds a window isn't widened after that was in vain.
+const RESTING_ROUNDS: u32 = 4;
+/// A round ends after this time too, so that a topic that has become light gives its memory back.
+const MAX_ROUND: Duration = Duration::from_secs(5);
+/// A transfer that takes this long shows a thin line.
+pub(crate) const SLOW_TRANSFER: Duration = Duration::from_secs(10);
+
+fn budget() -> Arc<Semaphore> {
+    static OF_THE_PROCESS: LazyLock<Arc<Semaphore>> =
+        LazyLock::new(|| budget_within(s3mq_limits::memory_bytes()));
+    // Simulated processes share their statics.
+    if s3mq_seam::is_simulated() { budget_within(None) } else { OF_THE_PROCESS.clone() }
+}
+
+fn budget_within(memory_bytes: Option<u64>) -> Arc<Semaphore> {
+    let share = memory_bytes.unwrap_or(u64::MAX) / PARTS_OF_THE_MEMORY;
+    Arc::new(Semaphore::new(share.min(MAX_EXTRA_BYTES) as usize))
+}
+
+#[derive(Debug)]
+pub(crate) struct Window {
+    connection: Arc<ConnectionState>,
+    direction: Direction,
+    least: usize,
+    /// A permit for each byte of widening; `None` if the user has set the size.
+    budget: Option<Arc<Semaphore>>,
+    widenings: Vec<Widening>,
+    round: Option<Round>,
+    resting_rounds: u32,
+}
+
+#[derive(Debug)]
+struct Widening {
+    bytes: OwnedSemaphorePermit,
+    /// Below this speed of a single transfer, in bytes a second, the widening gains too little.
+    min_speed: f64,
+}
+
+/// Sums over the transfers of a round.
+#[derive(Debug)]
+struct Round {
+    began: Instant,
+    transfers: u32,
+    bytes: usize,
+    took: Duration,
+    byte_seconds: f64,
+    waited: Duration,
+}
+
+impl Round {
+    fn since(began: Instant) -> Self {
+        Self {
+            began,
+            transfers: 0,
+            bytes: 0,
+            took: Duration::ZERO,
+            byte_seconds: 0.0,
+            waited: Duration::ZERO,
+        }
+    }
+}
+
+impl Store {
+    /// A window of `least` bytes, which keeps that size unless it `widens`.
+    pub(crate) fn window(&self, direction: Direction, least: usize, widens: bool) -> Window {
+        Window::new(self.state.clone(), direction, least, widens.then(budget))
+    }
+}
+
+impl Window {
+    fn new(
+        connection: Arc<ConnectionState>,
+        direction: Direction,
+        least: usize,
+        budget: Option<Arc<Semaphore>>,
+    ) -> Self {
+        Self { connection, direction, least, budget, widenings: Vec::new(), round: None, resting_rounds: 0 }
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.least + self.widenings.iter().map(|one| one.bytes.num_permits()).sum::<usize>()
+    }
+
+    pub(crate) fn is_widened(&self) -> bool {
+        !self.widenings.is_empty()
+    }
+
+    /// Gives all widenings back once no round has ended for long. Never completes if there are none. Cancel safe.
+    pub(crate) async fn narrow_when_idle(&mut self) {
+        let Some(round) = self.round.as_ref().filter(|_| self.is_widened()) else {
+            return std::future::pending().await;
+        };
+        tokio::time::sleep_until(round.began + 2 * MAX_ROUND).await;
+        (self.widenings, self.round) = (Vec::new(), None);
+    }
+
+    /// Notes a file whose transfer `took` so long, and how long the program `waited` for it. A consumer does so when it
+    /// delivers the file, so that a slow handler makes the round long and the window idle.
+    pub(crate) fn passed(&mut self, bytes: usize, took: Duration, waited: Duration) {
+        let now = Instant::now();
+        let mut round =
+            self.round.take().unwrap_or_else(|| Round::since(now.checked_sub(took).unwrap_or(now)));
+        round.transfers += 1;
+        round.bytes += bytes;
+        round.took += took;
+        round.waited += waited;
+        round.byte_seconds += bytes as f64 * took.as_secs_f64();
+        if round.transfers > 1 && (round.bytes >= self.bytes() || now - round.began > MAX_ROUND) {
+            self.adjust(&round);
+            round = Round::since(now);
+        }
+        self.round = Some(round);
+    }
+
+    fn adjust(&mut self, round: &Round) {
+        let (each, length) = (round.took / round.transfers, round.began.elapsed());
+        let in_transfer = round.byte_seconds / length.max(each).as_secs_f64();
+        let speed = round.bytes as f64 / round.took.as_secs_f64();
+        self.resting_rounds = self.resting_rounds.saturating_sub(1);
+        if self.widenings.pop_if(|last| speed < last.min_speed).is_some() {
+            self.resting_rounds = RESTING_ROUNDS;
+        }
+        while in_transfer < IDLE * self.bytes() as f64 && self.widenings.pop().is_some() {}
+        let is_narrow = in_transfer > BUSY * self.bytes() as f64
+            && round.waited > length.mul_f64(MIN_WAIT)
+            && self.resting_rounds == 0
+            && each < SLOW_TRANSFER / 4;
+        if is_narrow && !self.widen(speed) {
+            self.connection.line.held_back(self.direction, length);
+        }
+    }
+
+    /// Doubles the window as far as the budget allows, and returns whether that allowed anything.
+    fn widen(&mut self, speed: f64) -> bool {
+        let Some(budget) = self.budget.clone().filter(|budget| budget.available_permits() > 0) else {
+            return false;
+        };
+        let more = self.bytes().min(budget.available_permits());
+        let share = more as f64 / self.bytes() as f64;
+        let min_speed = speed * (1.0 + MIN_GAIN * share) / (1.0 + share);
+        self.widenings
+            .extend(budget.try_acquire_many_owned(more as u32).map(|bytes| Widening { bytes, min_speed }));
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: usize = 1 << 20;
+    const FILE: usize = 8 * MIB;
+    const ANY: f64 = f64::INFINITY;
+
+    fn window(budget: Option<Arc<Semaphore>>) -> Window {
+        Window::new(Arc::default(), Direction::Down, 4 * FILE, budget)
+    }
+
+    /// Passes files through connections of 80 MB/s that share a `line`, for a program with this `demand`. Returns the
+    /// smallest and the largest size of the window in MiB, once it has settled.
+    async fn settle(window: &mut Window, line: f64, demand: f64) -> [usize; 2] {
+        let mut sizes = Vec::new();
+        for _ in 0..400 {
+            let at_once = (window.bytes() / FILE) as f64;
+            let speed = (line / at_once).min(80e6);
+            tokio::time::sleep(Duration::from_secs_f64(FILE as f64 / (speed * at_once).min(demand))).await;
+            let waited = (FILE as f64 / (speed * at_once) - FILE as f64 / demand).max(0.0);
+            window.passed(
+                FILE,
+                Duration::from_secs_f64(FILE as f64 / speed),
+                Duration::from_secs_f64(waited),
+            );
+            sizes.push(window.bytes() / MIB);
+        }
+        sizes[200..].sort_unstable();
+        [sizes[200], sizes[399]]
+    }
+
+    #[s3mq_testkit::test]
+    async fn a_window_follows_the_line_and_the_demand() {
+        let mut window = window(Some(budget()));
+        for (line, demand, sizes) in [
+            (ANY, 20e6, [32, 32]),
+            (ANY, 150e6, [32, 32]),
+            (ANY, ANY, [192, 192]),
+            (640e6, ANY, [64, 128]),
+            (2.5e6, ANY, [32, 32]),
+            (ANY, ANY, [192, 192]),
+            (ANY, 20e6, [32, 32]),
+        ] {
+            assert_eq!(settle(&mut window, line, demand).await, sizes, "line {line}, demand {demand}");
+        }
+    }
+
+    #[s3mq_testkit::test]
+    async fn windows_share_a_part_of_the_memory() {
+        let budget = budget_within(Some(512 << 20));
+        let [mut first, mut second] = [(); 2].map(|()| window(Some(budget.clone())));
+        assert_eq!(settle(&mut first, ANY, ANY).await, [96, 96]);
+        assert_eq!(settle(&mut second, ANY, ANY).await, [32, 32]);
+        first.narrow_when_idle().await;
+        assert_eq!(settle(&mut second, ANY, ANY).await, [96, 96]);
+    }
+
+    #[s3mq_testkit::test]
+    async fn a_given_size_stays_and_is_reported_as_the_limit() {
+        let mut window = window(None);
+        for (demand, seconds) in [(20e6, 0), (ANY, 10)] {
+            assert_eq!(settle(&mut window, ANY, demand).await, [32, 32]);
+            assert_eq!(window.connection.line.totals()[1].held_back.as_secs(), seconds);
+        }
+    }
+}
