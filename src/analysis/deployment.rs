@@ -4,6 +4,7 @@
 //! A producer writes a file in each commit interval in which it has a message, and more if files get full. So between one
 //! message an interval and full files, a lower rate saves bytes and no request.
 
+use s3mq_queue::command::{RANGE_BYTES, ranges_of};
 use std::time::Duration;
 
 use super::Stored;
@@ -213,6 +214,7 @@ impl Deployment {
         // The producer that commits for all reads the statistics of the others' rows from their files.
         let reads_footers = self.is_group && self.rows.is_some();
         let footer_reads = if reads_footers { (files.objects - commits).max(0.0) } else { 0.0 };
+        let ranges = ranges_of((files.bytes / files.objects) as u64, RANGE_BYTES) as f64;
         let none = Load::default();
         // Each producer reads the entries that the others of its table commit.
         let entry_reads = [commits * self.other_producers(), commits * self.followers()];
@@ -226,7 +228,8 @@ impl Deployment {
                 bytes_sent: entries.bytes,
                 ..none
             },
-            downloads: Load { gets: files.objects, bytes_received: files.bytes, ..none } * self.fetches(),
+            downloads: Load { gets: files.objects * ranges, bytes_received: files.bytes, ..none }
+                * self.fetches(),
             finding_commits: Load { gets: entry_reads[1], ..none },
             subscriptions: self.subscriptions(),
         };

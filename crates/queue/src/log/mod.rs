@@ -11,6 +11,7 @@ pub(crate) mod hints;
 mod kept_log;
 pub(crate) mod kernel;
 pub(crate) mod lake;
+pub(crate) mod ranges;
 pub(crate) mod requests;
 pub(crate) mod subscription_keys;
 

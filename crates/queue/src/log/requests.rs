@@ -16,6 +16,7 @@ use uuid::Uuid;
 use super::entries::ReadEntry;
 use super::file_names::{entry_name, version_of_checkpoint, version_of_entry};
 use super::lake::Lake;
+use super::ranges::{BACKLOG_RANGE_BYTES, RANGE_BYTES, ranges_of, read_ranges};
 use crate::error::CoreError;
 use crate::storage::{Created, Hedge, RequestFailed, counting_attempts, one_line, poll_options};
 
@@ -269,6 +270,14 @@ impl Lake {
     }
 
     async fn read_hedged(&self, hedge: Hedge, key: &Path, size: u64) -> Body {
+        let count =
+            ranges_of(size, if hedge == Hedge::BacklogGet { BACKLOG_RANGE_BYTES } else { RANGE_BYTES });
+        if count > 1
+            && let Some(file) =
+                Box::pin(read_ranges(self.store().objects().as_ref(), key, size, count)).await?
+        {
+            return Ok(Some(file));
+        }
         let get = |_| get(self.store().objects().clone(), key.clone(), GetOptions::default());
         Ok(self.store().hedged(hedge, size, get).await?.0)
     }

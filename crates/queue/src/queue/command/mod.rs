@@ -15,6 +15,7 @@ pub use self::stores::{check_if_match, check_store, connect, ensure_bucket, meas
 pub use self::subscriptions::{Dispatch, Inbox, Monitor, OpenSubscription};
 pub use super::producer::PacedProducer;
 pub use crate::consume::consumer::ConsumerOptions as ConsumerSettings;
+pub use crate::log::ranges::{RANGE_BYTES, ranges_of};
 pub use crate::produce::batcher::Batcher;
 pub use crate::produce::producer::ProducerOptions as ProducerSettings;
 pub use crate::subscription::SubscriptionOptions as SubscriptionSettings;
