@@ -31,6 +31,7 @@ pub(crate) fn nothing_measured() -> StepReport {
         confidence_intervals: Vec::new(),
         round_trips_us: None,
         bandwidth_limit: None,
+        client_limit: None,
         first_due_us: None,
         unsent: 1,
         timeline_start_us: None,

@@ -11,7 +11,7 @@ use super::deadlines::IdleTimeout;
 use super::problem::{Problem, ended_early};
 use crate::launch::{Worker, WorkerEvent};
 use crate::measure::{Commit, Lateness};
-use crate::model::bandwidth::{BandwidthLimit, Direction, Transfers};
+use crate::model::bandwidth::{BandwidthLimit, ClientLimit, Direction, Transfers};
 use crate::model::bill::{Loads, RoleLoads};
 use crate::model::config::RunArgs;
 use crate::model::events::{Consumed, Ended, Produced};
@@ -182,6 +182,16 @@ impl Roles {
         });
         let seconds = sending_seconds.fold(0.0, f64::max);
         self.0.iter().map(|process| Some(process.loads.as_ref()?.per_second(seconds))).sum()
+    }
+
+    /// The window that held a role back for much of its time, if any did.
+    pub(super) fn window_limit(&self) -> Option<ClientLimit> {
+        let is_held_back = |kind| {
+            self.with_kind(kind).any(|one| one.transfers.held_back_seconds > one.transfers.seconds / 3.0)
+        };
+        let windows =
+            [(Kind::Producer, ClientLimit::UploadWindow), (Kind::Consumer, ClientLimit::DownloadWindow)];
+        windows.into_iter().find_map(|(kind, limit)| is_held_back(kind).then_some(limit))
     }
 
     /// The transfers that were too slow for `rate`, if any were.

@@ -11,6 +11,8 @@ pub(crate) struct Transfers {
     pub(crate) bytes: u64,
     /// The time in which at least one of them was under way.
     pub(crate) seconds: f64,
+    /// The time in which more of them at once might have been faster, and the role's window had no room.
+    pub(crate) held_back_seconds: f64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema, strum::Display)]
@@ -37,6 +39,21 @@ impl BandwidthLimit {
         let bytes_per_second = roles.iter().map(|role| role.bytes).sum::<u64>() as f64 / busy_seconds;
         (busy_seconds > 1.05 * seconds).then_some(Self { direction, bytes_per_second })
     }
+}
+
+/// A limit of s3mq itself that kept a rate from being sustained.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema, strum::Display)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum ClientLimit {
+    /// A producer had as many bytes in flight as it may.
+    #[strum(to_string = "a producer's upload window was at its largest; use more --producers")]
+    UploadWindow,
+    /// A consumer had as many bytes in flight as it may.
+    #[strum(to_string = "a consumer's download window was at its largest; use more --tables")]
+    DownloadWindow,
+    /// The processors were busy, mostly with the roles and any embedded store.
+    #[strum(to_string = "s3mq and any store on this machine kept all processors busy")]
+    Processors,
 }
 
 impl fmt::Display for BandwidthLimit {

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
 use crate::measure::{Bounds, LatencySummary};
-use crate::model::bandwidth::BandwidthLimit;
+use crate::model::bandwidth::{BandwidthLimit, ClientLimit};
 use crate::model::bill::{Bill, Loads};
 use crate::model::config::{CommitInterval, DeadlineArgs, MessageArgs, PollArgs, PollPolicy, RunArgs};
 use crate::model::cost::{Cost, KafkaPrices, Prices};
@@ -343,6 +343,9 @@ pub(crate) struct StepReport {
     /// The transfers that were too slow, if they are why the rate isn't sustained.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) bandwidth_limit: Option<BandwidthLimit>,
+    /// The limit of s3mq itself, if that is why the rate isn't sustained.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) client_limit: Option<ClientLimit>,
     /// Whether the run was too short to tell `sustained` from `degrading`.
     #[serde(default)]
     pub(crate) tentative: bool,

@@ -145,6 +145,11 @@ impl MachineLoad {
     pub(crate) fn is_overloaded_by_others(self) -> bool {
         self.busy_share >= 0.9 && self.others_share >= 0.5
     }
+
+    /// Whether there was little time left, and the bench took most of it. The share includes the idle start and end.
+    pub(crate) fn is_overloaded_by_us(self) -> bool {
+        self.busy_share >= 0.8 && self.busy_share - self.others_share > 0.5
+    }
 }
 
 /// Measures a [`MachineLoad`].

@@ -179,7 +179,8 @@ fn limits(step: &StepReport, context: &RunContext) -> impl Iterator<Item = Cavea
     let busy = load.map(|load| Caveat::BusyMachine { percent: 100.0 * load.others_share, has_server });
     let sign =
         machine_limits(&step.producers, &step.consumers, step.bench_pause_seconds, step.verdict.outcome)
-            .pop();
+            .pop()
+            .or(step.client_limit.map(|limit| limit.to_string()));
     // A slow Kafka client also sets `harness_bound`, but gets a caveat of its own.
     let is_bound = step.verdict.harness_bound && (sign.is_some() || step.kafka_limits.held_back_ms == 0);
     let may_decide = context.is_kafka_limited(step);

@@ -92,7 +92,7 @@ impl Step<'_> {
             false => unless_stopped(self.stop, self.launcher.end_rate()).await?,
         };
         let nobody = || self.failed("producer", "ended without a result".to_owned());
-        let (mut step, timeline) = self.report(state, &anchor, fleet).ok_or_else(nobody)?;
+        let (step, timeline) = self.report(state, &anchor, fleet, meter).ok_or_else(nobody)?;
         // Consumers count the ends of streams, so the end of another program's stream makes them end early.
         let mut ended = step.consumer.integrity.streams.iter().filter(|stream| stream.ended_with.is_some());
         if step.has_store()
@@ -103,7 +103,7 @@ impl Step<'_> {
         if step.producer.interrupted && step.consumer.latency.is_none() {
             return Err(BenchError::Interrupted);
         }
-        step.machine_load = meter.and_then(|meter| meter.stop(step.cpu_seconds()));
+
         Ok((step, timeline))
     }
 

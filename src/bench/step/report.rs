@@ -10,12 +10,13 @@ use crate::bench::verdict::{Evidence, verdict};
 use crate::bench::whole;
 use crate::measure::CONFIDENCE;
 use crate::measure::Stage;
-use crate::model::bandwidth::Direction;
+use crate::model::bandwidth::{BandwidthLimit, ClientLimit, Direction};
 use crate::model::cost::Cost;
 use crate::model::events::CheckpointOutcome;
 use crate::model::events::{ConsumerSummary, ProducerSummary};
 use crate::model::fleet::FleetReport;
 use crate::model::result::{Outcome, RssGrowth, StepReport};
+use crate::system::machine::LoadMeter;
 use s3mq_clock::Anchor;
 
 impl Step<'_> {
@@ -24,6 +25,7 @@ impl Step<'_> {
         state: StepState,
         anchor: &Anchor,
         fleet: Option<FleetReport>,
+        meter: Option<LoadMeter>,
     ) -> Option<(StepReport, WholeTimeline)> {
         let (rate, info) = (self.rate, &self.config.info);
         let (run, trend) = (&info.run, state.trend(&info.run));
@@ -31,7 +33,7 @@ impl Step<'_> {
             roles, timeline, marks, retention, kafka_limits, longest_pause, is_interrupted, ..
         } = state;
         let (lost_leases, loads) = (roles.lost_leases(), roles.loads());
-        let bandwidth_limit = roles.bandwidth_limit(rate);
+        let (bandwidth, window) = (roles.bandwidth_limit(rate), roles.window_limit());
         let (mut producers, mut consumers) = roles.accounts();
         let mut producer = whole::producer(&mut producers)?;
         producer.interrupted = is_interrupted;
@@ -42,7 +44,7 @@ impl Step<'_> {
         // Skipped checkpoints had no effect on the timeline.
         let begun = marks.iter().filter(|mark| mark.outcome != CheckpointOutcome::Skipped);
         let timeline = timeline.end(begun.map(|mark| anchor.since_us(mark.started_us)));
-        let (mut verdict, tentative) = verdict(&Evidence {
+        let (verdict, tentative) = verdict(&Evidence {
             rate,
             trend,
             commit_interval: run.commit.interval(),
@@ -56,12 +58,7 @@ impl Step<'_> {
             lost_leases: &lost_leases,
             timeline: &timeline.rows,
         });
-        let bandwidth_limit = bandwidth_limit
-            .filter(|_| matches!(verdict.outcome, Outcome::Degrading | Outcome::Collapsed))
-            .filter(|limit| {
-                limit.direction == Direction::Downloads || !are_all_puts_slow(&producer, &consumer)
-            });
-        verdict.reasons.splice(..0, bandwidth_limit.map(|limit| limit.to_string()));
+
         let grown = |rss_bytes| growth(&timeline.rows, interval_seconds, warmup_seconds, rss_bytes);
         let rss_growth = RssGrowth {
             producer: grown(|row| row.producer_rss_bytes),
@@ -73,12 +70,13 @@ impl Step<'_> {
             }
             _ => Vec::new(),
         };
-        let step = StepReport {
+        let mut step = StepReport {
             rate,
             transport: info.transport(),
             fleet,
             verdict: kafka_limits.mark(verdict),
-            bandwidth_limit,
+            bandwidth_limit: None,
+            client_limit: None,
             tentative,
             confidence_intervals,
             kafka_limits,
@@ -103,9 +101,26 @@ impl Step<'_> {
             producers,
             consumers,
         };
+        step.machine_load = meter.and_then(|meter| meter.stop(step.cpu_seconds()));
+        if matches!(step.verdict.outcome, Outcome::Degrading | Outcome::Collapsed) {
+            name_limit(&mut step, bandwidth, window);
+        }
         let (cost, bill) = (steady_cost(info, &step), Deployment::new(info).measured_bill(&step));
         Some((StepReport { cost, bill, ..step }, timeline))
     }
+}
+
+/// Says what kept a rate from being sustained. Our own limits come first, since they make transfers slow too.
+fn name_limit(step: &mut StepReport, bandwidth: Option<BandwidthLimit>, window: Option<ClientLimit>) {
+    let is_busy = step.machine_load.is_some_and(|load| load.is_overloaded_by_us());
+    step.client_limit = is_busy.then_some(ClientLimit::Processors).or(window);
+    step.verdict.harness_bound |= step.client_limit.is_some();
+    step.bandwidth_limit = bandwidth.filter(|limit| {
+        step.client_limit.is_none()
+            && (limit.direction == Direction::Downloads || !are_all_puts_slow(&step.producer, &step.consumer))
+    });
+    step.verdict.reasons.splice(..0, step.bandwidth_limit.map(|limit| limit.to_string()));
+    step.verdict.reasons.extend(step.client_limit.map(|limit| limit.to_string()));
 }
 
 /// Whether storing a data file took about as long as a commit. Then the store's latency is the limit, and not its bandwidth.

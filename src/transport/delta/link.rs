@@ -49,11 +49,16 @@ impl Link {
             running: loads(role, counters(&sent, &self.opening)),
         };
         let [uploads, downloads] = store.transfers();
-        let Transferred { bytes, busy, .. } = if role == Kind::Consumer { downloads } else { uploads };
+        let Transferred { bytes, busy, held_back, .. } =
+            if role == Kind::Consumer { downloads } else { uploads };
         // The time in which the store was down says nothing about its bandwidth.
         let seconds = busy.saturating_sub(store.availability().unanswered()).as_secs_f64();
         Traffic {
-            transfers: (bytes > 0).then_some(Transfers { bytes, seconds }),
+            transfers: (bytes > 0).then_some(Transfers {
+                bytes,
+                seconds,
+                held_back_seconds: held_back.as_secs_f64(),
+            }),
             clock: store.clock(),
             stalls: store.availability().stalls(self.threshold),
             running_requests: sent.all.since(&self.opening.all),
