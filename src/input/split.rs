@@ -1,8 +1,9 @@
 //! Splits a stream of bytes into records.
 
-use std::io::{self, BufRead};
+use std::io;
 
 use clap::ValueEnum;
+use memchr::memchr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -126,8 +127,7 @@ impl Splitter {
     ) -> Result<usize, String> {
         let mut start = 0;
         while start < buffer.len() {
-            // The standard library's way to memchr. Reading from a slice can't fail.
-            end += (&buffer[end..]).skip_until(b'\n').unwrap_or_default();
+            end = memchr(b'\n', &buffer[end..]).map_or(buffer.len(), |at| end + at + 1);
             let ended = buffer[start..end].strip_suffix(b"\n");
             let line = ended.unwrap_or(&buffer[start..end]);
             let line = line.strip_suffix(b"\r").unwrap_or(line);

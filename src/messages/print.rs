@@ -110,7 +110,7 @@ impl Printer {
         let pieces = [head.as_bytes(), delimiter.as_bytes(), message];
         match self.format {
             Format::Lines => {
-                if !self.has_warned && pieces.iter().any(|piece| piece.contains(&b'\n')) {
+                if !self.has_warned && pieces.iter().any(|piece| memchr::memchr(b'\n', piece).is_some()) {
                     self.has_warned = true;
                     warn(
                         "a message has several lines; --format json or length-prefixed keeps messages apart",
