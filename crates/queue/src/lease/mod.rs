@@ -177,12 +177,18 @@ impl<T: LeaseState> LeaseObject<T> {
         mut version: UpdateVersion,
     ) -> Result<Result<UpdateVersion, Record<T>>, CoreError> {
         for _ in 0..MAX_TRIES {
-            match self.put(record, PutMode::Update(version)).await {
+            match self.put(record, PutMode::Update(version.clone())).await {
                 Ok(version) => return Ok(Ok(version)),
                 Err(error) if !is_refused(&error) => return Err(self.failed(&error)),
                 Err(_) => {}
             }
-            match self.read().await? {
+            let current = self.read().await?;
+            if current.as_ref().is_some_and(|(_, current)| current.tag == version)
+                && self.store.switch_to_bare_etags(&self.key).await
+            {
+                continue;
+            }
+            match current {
                 // The PUT was applied, and its answer lost.
                 Some((current, version)) if current == *record => return Ok(Ok(version.tag)),
                 // An earlier PUT of ours was applied: try again on top of it.
@@ -217,6 +223,7 @@ impl<T: LeaseState> LeaseObject<T> {
     ) -> Result<Taken<T>, CoreError> {
         let id = random::id();
         let mut guard = ReleaseGuard { held: None, release: Self::release_if_taken };
+        let mut last_condition = None;
         let (mut refused, mut is_said, mut was_left, mut sent_ns) = (0, false, false, 0);
         loop {
             let (before, mode) = match self.read().await? {
@@ -255,6 +262,9 @@ impl<T: LeaseState> LeaseObject<T> {
                                 self.key
                             );
                         }
+                    }
+                    if last_condition.replace(version.tag.clone()).as_ref() == Some(&version.tag) {
+                        self.store.switch_to_bare_etags(&self.key).await;
                     }
                     (Some(record), PutMode::Update(version.tag))
                 }

@@ -3,6 +3,7 @@
 mod absence;
 mod closing;
 mod compaction;
+mod etags;
 mod integrity;
 mod long_leases;
 mod outages;

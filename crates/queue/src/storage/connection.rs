@@ -35,6 +35,8 @@ pub(super) struct ConnectionState {
     pub(super) lacks_start_after: AtomicBool,
     /// Whether an answer had the code `NoSuchKey`, so that a 404 without a code isn't the store's.
     pub(super) names_absence: AtomicBool,
+    /// Whether `If-Match` works only without quotes.
+    pub(super) takes_bare_etags: AtomicBool,
     /// Each GET of a Parquet file holds a clone until it ends.
     pub(super) downloads: Arc<()>,
     /// Notified of each write that was refused for lack of room.

@@ -11,6 +11,7 @@ mod counting;
 mod credentials;
 mod error;
 mod error_text;
+mod etags;
 mod express;
 mod freezes;
 mod hedge;
@@ -320,9 +321,10 @@ impl Store {
         self.lists_in_order() && !self.state.lacks_start_after.load(Relaxed)
     }
 
-    /// Copies what another connection has learned about the same store: whether its listings are sorted, and how it
-    /// encrypts.
+    /// Copies what another connection has learned about the same store: whether its listings are sorted, which ETags
+    /// it takes, and how it encrypts.
     pub fn learn_from(&self, other: &Self) {
+        self.state.takes_bare_etags.fetch_or(other.state.takes_bare_etags.load(Relaxed), Relaxed);
         self.state.is_unsorted.fetch_or(!other.lists_in_order(), Relaxed);
         if let Some(&calls_kms) = other.state.calls_kms.get() {
             let _ = self.state.calls_kms.set(calls_kms);

@@ -131,7 +131,12 @@ async fn run_checks(
         let mode = PutMode::Update(version.clone());
         objects.put_opts(key, PutPayload::from_static(body.as_bytes()), mode.into())
     };
-    let (replaced, replaced_again) = (replace("third").await, replace("fourth").await);
+    let mut replaced = replace("third").await;
+    if matches!(replaced, Err(Error::Precondition { .. })) && store.switch_to_bare_etags(key).await {
+        report("If-Match works only without quotes, as on Ceph 16, so s3mq leaves them out");
+        replaced = replace("third").await;
+    }
+    let replaced_again = replace("fourth").await;
     let has_if_match = replaced.is_ok() && replaced_again.is_err();
     report(match (replaced, replaced_again) {
         (Ok(_), Err(_)) => "PUT with If-Match replaces that object, and no other",

@@ -335,7 +335,17 @@ impl ObjectStore for RetryingStore {
         self.retry("GET", location.as_ref(), get).await
     }
 
-    async fn put_opts(&self, location: &Path, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
+    async fn put_opts(
+        &self,
+        location: &Path,
+        payload: PutPayload,
+        mut options: PutOptions,
+    ) -> Result<PutResult> {
+        if let object_store::PutMode::Update(version) = &mut options.mode
+            && self.state.takes_bare_etags.load(Relaxed)
+        {
+            super::etags::unquote(version);
+        }
         self.retry("PUT", location.as_ref(), || {
             self.inner.put_opts(location, payload.clone(), options.clone())
         })
