@@ -11,7 +11,8 @@ use crate::exit::Exit;
 use crate::output::console::{say, tell};
 use crate::system::signals;
 use crate::transport::delta::floor;
-use s3mq_queue::command::{check_if_match, measure_round_trips};
+use s3mq_queue::command::{check_conditions, check_if_match, measure_round_trips};
+use s3mq_queue::storage::Conditions;
 use s3mq_queue::storage::{Prefix, RoundTrip, Trip, UploadSettings};
 
 /// Test that a store can carry a queue, and measure its round trips
@@ -73,6 +74,12 @@ async fn check_store(args: Args) -> Result<Exit, Failure> {
         tell(&format!("ok  {check}"));
     });
     let store = stop.run_until_cancelled(connecting).await.ok_or_else(interrupted)??;
+    let conditions =
+        check_conditions(&store, &args.prefix, stop.cancelled()).await?.ok_or_else(interrupted)?;
+    if let Some(violation) = &conditions.violation {
+        tell_uses(&conditions);
+        return Err(Failure::runtime(violation.clone()));
+    }
     say(&format!(
         "{:<16} {:>9} {:>9}   ({} each, one after the other, 1 KiB)",
         "round trip", "p50 ms", "p99 ms", args.round_trips
@@ -97,7 +104,21 @@ async fn check_store(args: Args) -> Result<Exit, Failure> {
     if let Some(server) = store.server() {
         tell(&format!("the store calls itself {server}"));
     }
+    tell_uses(&conditions);
     Ok(Exit::Ok)
+}
+
+/// Says what the store can be used for.
+fn tell_uses(conditions: &Conditions) {
+    let [alone, together] = match (&conditions.violation, conditions.are_decided) {
+        (Some(_), _) => ["no, since s3mq refuses a store once it sees this fault", "no"],
+        (None, false) => ["yes", "unknown, since most races of PUTs had no winner"],
+        (None, true) => ["yes"; 2],
+    };
+    let leases = if conditions.has_if_match { together } else { "no, since If-Match doesn't work" };
+    tell(&format!("one producer: {alone}"));
+    tell(&format!("several producers: {together}"));
+    tell(&format!("subscriptions and maintenance: {leases}"));
 }
 
 /// The conclusions from the round trips, as lines for the user.

@@ -98,3 +98,20 @@ async fn objects_that_a_bench_leaves_are_counted() {
     let left = keys(&store).await.iter().filter(|key| key.contains("/100/")).count();
     finished.exits(1).check(left > 1 && finished.stderr.contains(&format!(" {left} objects")), left);
 }
+
+#[test]
+#[ignore = "slow"]
+fn seeds_check_finds_that_one_condition_in_twenty_is_racy() {
+    let seeds = Vec::from_iter(s3mq_testkit::seeds(0..4).take(200));
+    let missed = seeds.iter().filter(|seed| {
+        s3mq_testkit::run_seeded(**seed, async {
+            let racy = "method = 'PUT'\naction = 'racy-condition'\ndelay_ms = 50\nprobability = 0.05";
+            let store = world::start(S3::default().model("s3-standard").rule(racy)).await;
+            let checked = store.run(CHECK).await;
+            assert!(s3mq_testkit::elapsed().as_secs() < 30);
+            assert_is_empty(&store).await;
+            !checked.stderr.contains("is not atomic")
+        })
+    });
+    assert!(missed.count() <= seeds.len() / 100);
+}

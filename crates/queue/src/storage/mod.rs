@@ -5,6 +5,7 @@
 
 mod admin;
 mod availability;
+mod conditions;
 mod config;
 mod connection;
 mod counting;
@@ -26,6 +27,7 @@ mod outcome;
 mod pool;
 mod preflight;
 mod purpose;
+mod races;
 pub mod remedy;
 mod requests;
 mod retry;
@@ -56,6 +58,9 @@ use object_store::{ClientOptions, ObjectStore, RetryConfig};
 
 pub use admin::Admin;
 pub use availability::{Availability, AvailableTime, Outage, StoreStalls};
+#[doc(hidden)]
+pub use conditions::Conditions;
+pub(crate) use conditions::{check_conditions, check_if_match};
 pub(crate) use config::Settings;
 pub use config::{Addressing, Backend, Config, ConfigError, Credentials, Overrides, Trust};
 pub(crate) use error::{CHECK, Cause, StoreError};
@@ -71,10 +76,10 @@ pub(crate) use outcome::RequestFailed;
 pub use outcome::one_line;
 pub use preflight::Needs;
 pub(crate) use preflight::PREFLIGHT;
-#[cfg(test)]
-pub(crate) use preflight::races_on;
-pub(crate) use preflight::{check_if_match, check_store, what_is_left};
+pub(crate) use preflight::{check_store, what_is_left};
 pub use purpose::Purpose;
+#[cfg(test)]
+pub(crate) use races::races_on;
 pub use requests::{RequestBreakdown, RequestRow, Requests};
 pub(crate) use retry::{Backoff, MAX_BACKOFF, counting_attempts, poll_options};
 pub(crate) use round_trips::measure_round_trips;

@@ -12,6 +12,7 @@ use s3mq_seam::random;
 
 use super::error::{Cause, StoreError};
 use super::lake_path::Prefix;
+use super::races::{not_atomic, races_on};
 use super::{RequestFailed, Store};
 use s3mq_clock::monotonic_ns;
 
@@ -20,9 +21,9 @@ use s3mq_clock::monotonic_ns;
 pub(crate) const PREFLIGHT: &str = ".s3mq-preflight";
 /// How many objects are written: enough to see in which order the store lists them.
 const KEYS: usize = 4;
-/// On how many keys conditional PUTs race, and how many on each. Each PUT has a connection of its own.
+/// On how many keys conditional PUTs race.
 const RACES: usize = 4;
-const RACERS: usize = 3;
+
 /// Size of the object that is read back. Some servers buffer small answers to find out their `Content-Length`; this is more
 /// than they buffer.
 const BODY_BYTES: usize = 4 << 10;
@@ -150,12 +151,7 @@ async fn run_checks(
         races.extend(future::join_all(keys.iter().map(|key| races_on(objects, key, has_if_match))).await);
     }
     match races.into_iter().collect::<Result<Vec<_>, _>>() {
-        Err(condition) => {
-            return fails(&format!(
-                "lets several simultaneous PUTs with `{condition}` win: its conditional PUT is not atomic, so commits \
-                 or acknowledgements would vanish; use another store or version"
-            ));
-        }
+        Err(condition) => return Err(not_atomic(store, condition)),
         Ok(decided) if decided.contains(&true) => report("of simultaneous conditional PUTs, only one wins"),
         Ok(_) => {
             tracing::warn!("simultaneous conditional PUTs all failed: it is unknown whether they are atomic")
@@ -182,31 +178,6 @@ async fn run_checks(
         Err(error) => return Err(refused("GET of an absent key")(error)),
     }
     Ok(is_versioned)
-}
-
-/// Races PUTs that create `key`, and then PUTs that replace it. Returns whether any won, or the condition that didn't hold.
-pub(crate) async fn races_on(
-    objects: &dyn ObjectStore,
-    key: &Path,
-    has_if_match: bool,
-) -> Result<bool, &'static str> {
-    let version = match race(objects, key, PutMode::Create).await.as_slice() {
-        [] => return Ok(false),
-        [winner] => winner.clone(),
-        _ => return Err("If-None-Match: *"),
-    };
-    match has_if_match && race(objects, key, PutMode::Update(version)).await.len() > 1 {
-        true => Err("If-Match"),
-        false => Ok(true),
-    }
-}
-
-/// The versions that simultaneous PUTs with one condition have written. Only successes count: throttling, conflicts and lost
-/// answers can leave a race without a winner, but never give it two.
-async fn race(objects: &dyn ObjectStore, key: &Path, mode: PutMode) -> Vec<UpdateVersion> {
-    // Each body is new, since an ETag may be its hash.
-    let put = |_| objects.put_opts(key, random::id().to_string().into(), mode.clone().into());
-    future::join_all((0..RACERS).map(put)).await.into_iter().flatten().map(UpdateVersion::from).collect()
 }
 
 pub(super) async fn create(objects: &dyn ObjectStore, key: &Path, body: String) -> object_store::Result<()> {
@@ -249,26 +220,3 @@ pub(super) async fn left_below(store: &Store, prefix: &Prefix) -> Option<String>
 
 /// How long it may take to clean up after a stop, or to count what is left.
 pub(super) const STOP_GRACE: Duration = Duration::from_secs(2);
-
-/// Whether a PUT with `If-Match` creates an object that isn't there, as on MinIO before September 2025.
-pub(crate) fn check_if_match<'a>(
-    store: &'a Store,
-    prefix: &'a Prefix,
-) -> BoxFuture<'a, Result<bool, StoreError>> {
-    Box::pin(async move {
-        let directory = prefix.child(PREFLIGHT).child(&random::id().to_string());
-        let key = directory.join("missing");
-        let version = UpdateVersion { e_tag: Some(format!("\"{}\"", random::id().simple())), version: None };
-        let put = store
-            .objects()
-            .put_opts(&key, PutPayload::from_static(b"x"), PutMode::Update(version).into())
-            .await;
-        check_cleanup(store, &directory, store.objects().delete(&key).await).await?;
-        match put {
-            Err(error) if RequestFailed::among_causes(&error).is_some_and(|failed| failed.is_retryable) => {
-                Err(refused(store, "PUT with If-Match", error))
-            }
-            put => Ok(put.is_ok()),
-        }
-    })
-}

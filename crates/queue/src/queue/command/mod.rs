@@ -11,7 +11,9 @@ mod test_tables;
 pub use self::errors::Problem;
 pub use self::roles::MakeCheckpoint;
 pub(crate) use self::stores::check_reporting;
-pub use self::stores::{check_if_match, check_store, connect, ensure_bucket, measure_round_trips};
+pub use self::stores::{
+    check_conditions, check_if_match, check_store, connect, ensure_bucket, measure_round_trips,
+};
 pub use self::subscriptions::{Dispatch, Inbox, Monitor, OpenSubscription};
 pub use super::producer::PacedProducer;
 pub use crate::consume::consumer::ConsumerOptions as ConsumerSettings;

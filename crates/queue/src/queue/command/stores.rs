@@ -50,6 +50,15 @@ pub(crate) async fn check_reporting(
     futures::future::join(checks, reports).await.0
 }
 
+/// Tests conditional PUTs with many races; `None` if `stop` completes first.
+pub async fn check_conditions(
+    store: &Store,
+    prefix: &Prefix,
+    stop: impl Future<Output = ()> + Send,
+) -> Result<Option<storage::Conditions>, Error> {
+    storage::check_conditions(store, prefix, Box::pin(stop)).await.map_err(failed)
+}
+
 /// Checks whether a PUT with `If-Match` creates an object that isn't there.
 pub async fn check_if_match(store: &Store, prefix: &Prefix) -> Result<bool, Error> {
     storage::check_if_match(store, prefix).await.map_err(failed)
