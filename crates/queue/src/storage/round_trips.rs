@@ -147,7 +147,7 @@ async fn measure(
             let now = |()| Some(monotonic_ns());
             let ended_ns = match trip {
                 Trip::Put => objects.put(&key("put", i), body.clone()).await.map(drop).map(now),
-                Trip::ConditionalPut => create_own(objects, &key("create", i)).await.map(now),
+                Trip::ConditionalPut => create_own(objects, &key("create", i), body_bytes).await.map(now),
                 Trip::Get => read(objects, &key("put", i)).await.map(now),
                 Trip::AbsentGet => read_if_there(objects, &key("absent", i)).await.map(now),
                 // With an offset, like the consumer's listings. It returns the `put-` objects, since `put--0` sorts before
@@ -191,7 +191,7 @@ async fn collide(objects: &dyn ObjectStore, key: &Path, get_at_ns: u64) -> objec
         Timer::new().until_ns(get_at_ns).await;
         read_if_there(objects, key).await
     };
-    let (put, get) = future::join(create_own(objects, key), get).await;
+    let (put, get) = future::join(create_own(objects, key, 1), get).await;
     put.and(get)
 }
 
@@ -209,13 +209,13 @@ async fn notified(
         Some(monotonic_ns())
     };
     let (put, event) =
-        future::join(create_own(objects, key), tokio::time::timeout(EVENT_TIMEOUT, event)).await;
+        future::join(create_own(objects, key, 1), tokio::time::timeout(EVENT_TIMEOUT, event)).await;
     put.map(|()| event.ok().flatten())
 }
 
 /// Creates an object whose key nobody else uses. If it exists, the answer to an earlier attempt was lost.
-async fn create_own(objects: &dyn ObjectStore, key: &Path) -> object_store::Result<()> {
-    match create(objects, key, "x".to_owned()).await {
+async fn create_own(objects: &dyn ObjectStore, key: &Path, bytes: usize) -> object_store::Result<()> {
+    match create(objects, key, "x".repeat(bytes)).await {
         Err(Error::AlreadyExists { .. }) => Ok(()),
         other => other,
     }
