@@ -12,7 +12,7 @@ use super::line::Line;
 use super::outcome::{NO_SUCH_KEY, Outcome, is_transient};
 use super::purpose::{Purpose, Target};
 use super::requests::{RequestBreakdown, RequestRow};
-use super::store_clock::{LastDate, OffsetBounds};
+use super::store_clock::{Date, LastDate, OffsetBounds};
 use super::throttle::Throttle;
 use super::uploads::calls_kms;
 
@@ -118,7 +118,7 @@ impl ConnectionState {
         {
             let _ = self.server.set(server.to_owned());
         }
-        if let Some(date) = text(headers, DATE) {
+        if let Some(date) = text(headers, DATE).and_then(|date| Date::parse(date, text(headers, SERVER))) {
             self.date.lock().observe(date);
             self.clock.lock().observe(date, asked_us, s3mq_clock::wall_us());
         }

@@ -2,6 +2,7 @@
 //!
 //! An answer with date `D`, in whole seconds, asked for at local time `a` and received at `b`, puts the store's clock
 //! minus ours between `D - b` and `D + 1 s - a`. Answers around the turn of a second narrow that to about a round trip.
+//! AWS rounds some dates up and others down, so its dates stand for two seconds.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -10,6 +11,21 @@ use serde::{Deserialize, Serialize};
 /// The largest clock skew. Stores refuse requests from a host whose clock is further off.
 pub(crate) const MAX_SKEW_MS: i64 = 15 * 60_000;
 
+/// The Unix microseconds between which the store's clock was, according to a `Date` header.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Date {
+    earliest_us: i64,
+    latest_us: i64,
+}
+
+impl Date {
+    pub(super) fn parse(header: &str, server: Option<&str>) -> Option<Self> {
+        let us = unix_us(httpdate::parse_http_date(header).ok()?)?;
+        let earliest_us = if server == Some("AmazonS3") { us - 1_000_000 } else { us };
+        Some(Self { earliest_us, latest_us: us + 1_000_000 })
+    }
+}
+
 /// Where the store's clock minus ours may lie, in microseconds: the lowest and the highest offset.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct OffsetBounds(Option<(i64, i64)>);
@@ -17,11 +33,8 @@ pub(super) struct OffsetBounds(Option<(i64, i64)>);
 impl OffsetBounds {
     /// Narrows the bounds with an answer: its `Date` header, and when its request was sent and the answer was received by
     /// our wall clock.
-    pub(super) fn observe(&mut self, date: &str, asked_us: i64, received_us: i64) {
-        let Some(date_us) = httpdate::parse_http_date(date).ok().and_then(unix_us) else {
-            return;
-        };
-        let new = (date_us - received_us, date_us + 1_000_000 - asked_us);
+    pub(super) fn observe(&mut self, date: Date, asked_us: i64, received_us: i64) {
+        let new = (date.earliest_us - received_us, date.latest_us - asked_us);
         let (lower_us, upper_us) = self.0.unwrap_or(new);
         self.0 = Some((lower_us.max(new.0), upper_us.min(new.1)));
     }
@@ -41,21 +54,20 @@ impl OffsetBounds {
 /// The store's time by its latest answer, whatever has happened to our wall clock: that answer's `Date`, and when it came on
 /// the boot-time clock, in microseconds.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct LastDate(Option<(i64, i64)>);
+pub(super) struct LastDate(Option<(Date, i64)>);
 
 impl LastDate {
-    pub(super) fn observe(&mut self, date: &str) {
-        let date_us = httpdate::parse_http_date(date).ok().and_then(unix_us);
-        self.0 = date_us.map(|date_us| (date_us, boottime_us())).or(self.0);
+    pub(super) fn observe(&mut self, date: Date) {
+        self.0 = Some((date, boottime_us()));
     }
 
     /// The store's time in Unix microseconds. A date has whole seconds, and our wall clock gives the rest if it agrees with
     /// the date.
     pub(super) fn now_us(self) -> i64 {
         let wall_us = s3mq_clock::wall_us();
-        let Some((date_us, came_us)) = self.0 else { return wall_us };
-        let earliest_us = date_us + boottime_us() - came_us;
-        wall_us.clamp(earliest_us, earliest_us + 1_000_000)
+        let Some((date, came_us)) = self.0 else { return wall_us };
+        let since_us = boottime_us() - came_us;
+        wall_us.clamp(date.earliest_us + since_us, date.latest_us + since_us)
     }
 }
 
@@ -88,7 +100,11 @@ mod tests {
     fn ask(bounds: &mut OffsetBounds, offset_us: i64, asked_us: i64, half_trip_us: i64) {
         let store_us = asked_us + half_trip_us + offset_us;
         let date = UNIX_EPOCH + Duration::from_secs((store_us / 1_000_000) as u64);
-        bounds.observe(&httpdate::fmt_http_date(date), asked_us, asked_us + 2 * half_trip_us);
+        bounds.observe(
+            Date::parse(&httpdate::fmt_http_date(date), None).unwrap(),
+            asked_us,
+            asked_us + 2 * half_trip_us,
+        );
     }
 
     proptest! {
@@ -124,6 +140,20 @@ mod tests {
         ask(&mut bounds, 0, 1_700_000_000_000_000, 500);
         ask(&mut bounds, 5_000_000, 1_700_000_001_000_000, 500);
         assert!(bounds.estimate().unwrap().stepped);
-        bounds.observe("not a date", 0, 0);
+        assert!(Date::parse("not a date", None).is_none());
+    }
+
+    #[test]
+    fn dates_that_aws_rounds_either_way_show_no_offset() {
+        let mut bounds = OffsetBounds::default();
+        for question in 0..150 {
+            let asked_us = 1_700_000_000_000_000 + question * 10_000;
+            let date = httpdate::fmt_http_date(
+                UNIX_EPOCH + Duration::from_secs((asked_us / 1_000_000 + question % 2) as u64),
+            );
+            bounds.observe(Date::parse(&date, Some("AmazonS3")).unwrap(), asked_us, asked_us + 1_000);
+        }
+        let StoreClock { offset_us, uncertainty_us, stepped } = bounds.estimate().unwrap();
+        assert!(!stepped && offset_us.abs() <= uncertainty_us && uncertainty_us < 20_000);
     }
 }
