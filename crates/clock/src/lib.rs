@@ -37,10 +37,26 @@ pub fn monotonic_ns() -> u64 {
 /// Nanoseconds of `CLOCK_BOOTTIME`: like [`monotonic_ns`], but it goes on while the machine is suspended.
 pub fn boottime_ns() -> u64 {
     if let Some(world) = world() {
-        return world.now().0;
+        return world.now().0 + world.suspended_ns();
     }
     let now = clock_gettime(BOOT_CLOCK);
     now.tv_sec as u64 * 1_000_000_000 + now.tv_nsec as u64
+}
+
+/// A reading of the boot-time clock. Use it for the age of what is known about others, who go on while this machine sleeps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct BootInstant(u64);
+
+impl BootInstant {
+    /// Reads the clock.
+    pub fn now() -> Self {
+        Self(boottime_ns())
+    }
+
+    /// The time since this reading.
+    pub fn elapsed(self) -> Duration {
+        Duration::from_nanos(boottime_ns().saturating_sub(self.0))
+    }
 }
 
 /// Processor time that this thread has used, in microseconds, without the time that it waited for a processor.
@@ -83,6 +99,7 @@ pub struct Anchor {
     wall_us: i64,
     monotonic_ns: u64,
     boot_id: String,
+    follows_sleep: bool,
 }
 
 impl Anchor {
@@ -99,7 +116,24 @@ impl Anchor {
             })
             .min_by_key(|(width_ns, ..)| *width_ns)
             .unwrap_or((0, wall_us(), monotonic_ns()));
-        Self { wall_us, monotonic_ns, boot_id: boot_id() }
+        Self { wall_us, monotonic_ns, boot_id: boot_id(), follows_sleep: false }
+    }
+
+    /// The same anchor for dating things instead of measuring them. Its times follow a wall clock that has leapt ahead, as
+    /// it does while the machine sleeps.
+    #[must_use]
+    pub fn following_sleep(self) -> Self {
+        Self { follows_sleep: true, ..self }
+    }
+
+    /// The wall clock that belongs to the anchor's monotonic reading.
+    fn base_us(&self) -> i64 {
+        const MIN_LEAP_US: i64 = 1_000_000;
+        if !self.follows_sleep {
+            return self.wall_us;
+        }
+        let base_us = wall_us() - (monotonic_ns() as i64 - self.monotonic_ns as i64) / 1_000;
+        if base_us > self.wall_us + MIN_LEAP_US { base_us } else { self.wall_us }
     }
 
     /// Whether the anchor was taken since this host booted. It is useless otherwise.
@@ -114,13 +148,13 @@ impl Anchor {
 
     /// Unix microseconds at a monotonic reading.
     pub fn at_us(&self, monotonic_ns: u64) -> i64 {
-        self.wall_us + (monotonic_ns as i64 - self.monotonic_ns as i64).div_euclid(1_000)
+        self.base_us() + (monotonic_ns as i64 - self.monotonic_ns as i64).div_euclid(1_000)
     }
 
     /// The monotonic reading at a time given in Unix microseconds; `None` if that is before this host booted or out of
     /// range.
     pub fn ns_at(&self, us: i64) -> Option<u64> {
-        let since_ns = us.checked_sub(self.wall_us)?.checked_mul(1_000)?;
+        let since_ns = us.checked_sub(self.base_us())?.checked_mul(1_000)?;
         u64::try_from(since_ns.checked_add(self.monotonic_ns as i64)?).ok()
     }
 
@@ -161,7 +195,7 @@ impl FromStr for Anchor {
             (Ok(wall_us), Ok(monotonic_ns), boot_id)
                 if !boot_id.is_empty() && is_a_time(wall_us, monotonic_ns) =>
             {
-                Ok(Self { wall_us, monotonic_ns, boot_id: boot_id.to_owned() })
+                Ok(Self { wall_us, monotonic_ns, boot_id: boot_id.to_owned(), follows_sleep: false })
             }
             _ => Err(format!("`{text}` is not WALL_US:MONOTONIC_NS:BOOT_ID")),
         }

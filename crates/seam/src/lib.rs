@@ -31,6 +31,9 @@ pub trait World: Sync {
     /// The monotonic clock in nanoseconds, and the wall clock in Unix microseconds.
     fn now(&self) -> (u64, i64);
 
+    /// For how many nanoseconds the machine was suspended, which the monotonic clock leaves out.
+    fn suspended_ns(&self) -> u64;
+
     /// The next random number of the simulation's seed.
     fn random(&self) -> u64;
 

@@ -28,7 +28,7 @@ use std::ops::Range;
 pub use network::{client, connect, listen, set_round_trip};
 pub use s3::{ACCESS_KEY, BUCKET, S3, SECRET_KEY};
 pub use s3mq_testkit_macros::test;
-pub use world::{elapsed, run, run_seeded};
+pub use world::{elapsed, run, run_seeded, suspend};
 
 /// The seeds that `S3MQ_SIMULATION_SEEDS=FIRST..END` names, or else the default. The name of a test that draws its
 /// cases from them begins with `seeds_`, so that one filter selects all such tests.

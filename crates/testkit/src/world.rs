@@ -28,6 +28,7 @@ const DEADLOCK: Duration = Duration::from_secs(365 * 86_400);
 
 pub(crate) struct State {
     start: Instant,
+    suspended: std::cell::Cell<Duration>,
     random: RefCell<SmallRng>,
     pub(crate) network: Network,
     pub(crate) processes: Processes,
@@ -39,6 +40,11 @@ thread_local! {
 
 pub(crate) fn state() -> Rc<State> {
     STATE.with_borrow(Clone::clone).expect("call this within `s3mq_testkit::run`")
+}
+
+/// Lets the machine sleep: the wall clock and the boot-time clock go on, but the monotonic clock and timers don't.
+pub fn suspend(time: Duration) {
+    state().suspended.update(|before| before + time);
 }
 
 /// Runs a test in a new world with the seed 0.
@@ -65,6 +71,7 @@ fn run_boxed(seed: u64, test: Pin<Box<dyn Future<Output = ()> + '_>>) {
     runtime.block_on(async {
         STATE.set(Some(Rc::new(State {
             start: Instant::now(),
+            suspended: Default::default(),
             // Inverted, so that a test's own generator with the same seed draws other numbers.
             random: SmallRng::seed_from_u64(!seed).into(),
             network: Network::default(),
@@ -94,7 +101,14 @@ struct Simulated;
 impl World for Simulated {
     fn now(&self) -> (u64, i64) {
         let elapsed = elapsed();
-        (MONOTONIC_START_NS + elapsed.as_nanos() as u64, WALL_START_US + elapsed.as_micros() as i64)
+        (
+            MONOTONIC_START_NS + elapsed.as_nanos() as u64,
+            WALL_START_US + (elapsed + state().suspended.get()).as_micros() as i64,
+        )
+    }
+
+    fn suspended_ns(&self) -> u64 {
+        state().suspended.get().as_nanos() as u64
     }
 
     fn random(&self) -> u64 {

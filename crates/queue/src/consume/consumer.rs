@@ -91,7 +91,7 @@ impl Default for ConsumerOptions {
             with_keys: false,
             reading: Reading::default(),
             left_out: LeftOutWarning::new(),
-            anchor: Anchor::now(),
+            anchor: Anchor::now().following_sleep(),
         }
     }
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use s3mq_clock::BootInstant;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
@@ -41,12 +42,12 @@ pub(crate) struct Tail {
     /// The version that was read last, and its entry.
     read: Option<(u64, Bytes)>,
     /// When the last entry was read, or the table opened.
-    read_at: Instant,
+    read_at: BootInstant,
     schedule: Schedule,
     /// The entries that are read ahead; `None` at the end of the log.
     backlog: Option<Backlog>,
     /// When the store last showed that what was read ahead is still in the log.
-    confirmed_at: Instant,
+    confirmed_at: BootInstant,
     /// Versions in a row that were there at once, without a wait or a miss.
     found_at_once: u64,
     /// The value of `found_at_once` at which the consumer looks for a backlog. It grows while no backlog is found, since
@@ -120,9 +121,9 @@ impl Tail {
             with_keys,
             next,
             read: None,
-            read_at: Instant::now(),
+            read_at: BootInstant::now(),
             backlog: None,
-            confirmed_at: Instant::now(),
+            confirmed_at: BootInstant::now(),
             found_at_once: 0,
             look_after: MIN_BACKLOG,
             idle_after,
@@ -221,7 +222,7 @@ impl Tail {
         // While the entry was queued, the log may have been cleaned or replaced. Report that, instead of reporting each data
         // file as lost. A cleanup begins with the oldest entries, so checking this entry covers the later ones.
         if asked.max(self.confirmed_at).elapsed() > TIP_MAY_BE_STALE {
-            self.confirmed_at = Instant::now();
+            self.confirmed_at = BootInstant::now();
             return Ok(self.lake.read_entry(self.next).await.ok().flatten().filter(|now| *now == bytes));
         }
         Ok(Some(bytes))
@@ -256,7 +257,7 @@ impl Tail {
 
     /// Fails if the entry belongs to a table which has replaced ours.
     async fn check_table(&mut self, version: u64, entry: &Entry) -> Result<(), CoreError> {
-        let pause = std::mem::replace(&mut self.read_at, Instant::now()).elapsed();
+        let pause = std::mem::replace(&mut self.read_at, BootInstant::now()).elapsed();
         if self.lake.table_id().is_none() {
             // The table didn't exist when the consumer was opened.
             match &entry.metadata {

@@ -8,9 +8,9 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+use s3mq_clock::BootInstant;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
 
 use super::entries::Entries;
 use super::lake::Lake;
@@ -43,7 +43,7 @@ impl Backlog {
 
     /// The next entry, and when its GET was sent. Don't call it again after `None`: the backlog has ended, or its next entry
     /// is missing, and the caller has to find out why.
-    pub(crate) async fn next(&mut self) -> Result<Option<(Bytes, Instant)>, CoreError> {
+    pub(crate) async fn next(&mut self) -> Result<Option<(Bytes, BootInstant)>, CoreError> {
         loop {
             self.entries.extend_to(*self.end.borrow_and_update());
             if let Some(read) = self.entries.next().await? {

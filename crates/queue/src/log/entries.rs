@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::try_join_all;
+use s3mq_clock::BootInstant;
 use tokio::task::JoinHandle;
-use tokio::time::Instant;
 
 use super::entry::Entry;
 use super::lake::Lake;
@@ -33,7 +33,7 @@ pub(crate) struct ReadEntry {
     /// When the entry was written, in Unix milliseconds of the store's clock, rounded down to seconds; 0 if it isn't there.
     pub written_ms: i64,
     /// When the GET was sent.
-    pub asked: Instant,
+    pub asked: BootInstant,
 }
 
 impl ReadEntry {

@@ -16,8 +16,8 @@ use object_store::{
     ObjectStore, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
 };
 use parking_lot::Mutex;
+use s3mq_clock::BootInstant;
 use tokio::sync::OnceCell;
-use tokio::time::Instant;
 
 use super::entries::ReadEntry;
 use super::file_names::{version_of_checkpoint, version_of_entry};
@@ -81,7 +81,7 @@ impl KeptLog {
     }
 
     async fn fetch(&self, location: &Path, version: u64) -> Result<ReadEntry> {
-        let asked = Instant::now();
+        let asked = BootInstant::now();
         let object = self.inner.get_opts(location, GetOptions::default()).await?;
         let written_ms = object.meta.last_modified.timestamp_millis();
         // A copy, since the body may be a slice of a larger buffer and would keep all of it in memory.

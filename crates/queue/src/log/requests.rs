@@ -10,7 +10,7 @@ use deltalake::logstore::CommitOrBytes;
 use futures::{StreamExt, TryStreamExt};
 use object_store::path::Path;
 use object_store::{GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt};
-use tokio::time::Instant;
+use s3mq_clock::BootInstant;
 use uuid::Uuid;
 
 use super::entries::ReadEntry;
@@ -60,7 +60,7 @@ impl Lake {
         }
         let get = |_| {
             let (objects, key, asked) =
-                (self.store().objects().clone(), self.entry_key(version), Instant::now());
+                (self.store().objects().clone(), self.entry_key(version), BootInstant::now());
             async move {
                 let (written_ms, bytes) = match objects.get(&key).await {
                     Ok(entry) => (entry.meta.last_modified.timestamp_millis(), Some(entry.bytes().await?)),

@@ -7,8 +7,8 @@
 
 use bytes::Bytes;
 use s3mq_clock::Anchor;
+use s3mq_clock::BootInstant;
 use s3mq_seam::random;
-use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::producer::{Progress, Tip};
@@ -56,7 +56,7 @@ impl Fence {
         anchor: Anchor,
         by: ProducerEpoch,
         known: Progress,
-        seen: Instant,
+        seen: BootInstant,
     ) -> Self {
         let Progress { messages, version } = known;
         let end = End {
@@ -79,7 +79,7 @@ impl Fence {
 
     /// Commits the end of stream. It may be called again after an error.
     pub(crate) async fn commit(&mut self) -> Result<Fenced, CoreError> {
-        let asked = Instant::now();
+        let asked = BootInstant::now();
         self.end.sent_us = self.anchor.now_us();
         let version = self.committer.commit_proposal(&mut self.end).await?.version;
         let (found, has_unread_versions) =

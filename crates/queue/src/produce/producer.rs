@@ -12,11 +12,11 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::{BoxFuture, OptionFuture};
 use futures::stream::FuturesOrdered;
+use s3mq_clock::BootInstant;
 use s3mq_rows::Schema;
 use s3mq_seam::random;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
-use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::checkpointer::{CheckpointHook, Checkpointer};
@@ -86,7 +86,7 @@ impl Default for ProducerOptions {
             key: None,
             max_inflight_batches: 4,
             widens: true,
-            anchor: Anchor::now(),
+            anchor: Anchor::now().following_sleep(),
             checkpoint_interval: 1000,
             checkpoint_hook: None,
             group_commit: None,
@@ -123,7 +123,7 @@ pub struct Appended {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Tip {
     pub version: u64,
-    pub asked: Instant,
+    pub asked: BootInstant,
     /// The version of the checkpoint that the table was opened from, or 0; `None` if it is unknown.
     pub checkpoint: Option<u64>,
 }

@@ -64,8 +64,8 @@ mod tests {
     use super::*;
     use crate::produce::producer::{Producer, ProducerOptions};
     use crate::storage::{Config, Store};
+    use s3mq_clock::BootInstant;
     use s3mq_server::Server;
-    use tokio::time::Instant;
 
     #[s3mq_testkit::test]
     async fn a_change_is_given_up_where_another_took_files_away_and_not_where_one_added_some() {
@@ -83,7 +83,7 @@ mod tests {
         ];
         for (other, is_committed) in others.into_iter().zip([true, false]) {
             let tip = *lake.list_versions(None, usize::MAX).await.unwrap().last().unwrap();
-            let mut committer = Committer::after(lake.clone(), tip, Instant::now());
+            let mut committer = Committer::after(lake.clone(), tip, BootInstant::now());
             lake.write_entry(tip + 1, Bytes::from(other), Uuid::new_v4()).await.unwrap();
             let expired = expire(&lake, &mut committer, &[&file], 1).await;
             assert_eq!(expired.is_ok(), is_committed, "{expired:?}");

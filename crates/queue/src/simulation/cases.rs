@@ -321,7 +321,10 @@ fn a_member_adds_no_dead_letter_that_an_earlier_owner_of_the_slot_has_added() {
         let mut entry = commit_of_nothing(id, 0);
         push_transactions(&mut entry, &[Txn { app_id, version: 1 }]);
         let dead_letters = Lake::new(world.lake.store(), "t-dead-letter".parse().unwrap()).unwrap();
-        Committer::after(dead_letters, 1, Instant::now()).commit(entry.into(), id).await.unwrap();
+        Committer::after(dead_letters, 1, s3mq_clock::BootInstant::now())
+            .commit(entry.into(), id)
+            .await
+            .unwrap();
         world.bucket.lock().ledger.dead_letters.insert(12);
         world.produce_batches(Frozen::No, 4, 2 * SECOND).await;
         sleep(15 * SECOND).await;
@@ -450,4 +453,17 @@ fn a_subscription_that_is_in_use_names_its_type() {
         assert!(matches!(error, CoreError::OtherType { existing: Shared, .. }), "{error}");
     })
     .unwrap();
+}
+
+#[test]
+fn a_commit_after_the_machine_has_slept_has_the_time_of_day() {
+    handlers::with_queue(0, async |queue, _| {
+        let producer = queue.producer().open().await.unwrap();
+        s3mq_testkit::suspend(7_200 * SECOND);
+        let woken = std::time::UNIX_EPOCH + Duration::from_micros(s3mq_clock::wall_us() as u64);
+        producer.send("after").await.unwrap();
+        producer.close().await.unwrap();
+        let batch = queue.consumer().open().await.unwrap().receive_batch(1).await.unwrap();
+        assert!((woken..woken + SECOND).contains(&batch.commit_time().unwrap()));
+    });
 }

@@ -12,8 +12,8 @@ use object_store::client::{
     HttpClient, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse, HttpService,
 };
 use parking_lot::Mutex;
+use s3mq_clock::BootInstant;
 use serde::Deserialize;
-use tokio::time::Instant;
 
 use super::config::Config;
 use super::outcome::{Outcome, note};
@@ -42,7 +42,7 @@ pub(super) struct SessionSigner {
 struct Session {
     keys: AwsCredential,
     token: HeaderValue,
-    created: Instant,
+    created: BootInstant,
 }
 
 /// A failed CreateSession. It stands for the answer to the request that needed it, and is retried or reported like such an
@@ -117,7 +117,7 @@ impl SessionSigner {
             secret_access_key: String,
             session_token: String,
         }
-        let (url, created) = (format!("{}?session", self.config.bucket_url()), Instant::now());
+        let (url, created) = (format!("{}?session", self.config.bucket_url()), BootInstant::now());
         let mut request = http::Request::get(url).body(HttpRequestBody::empty()).map_err(failed)?;
         let own_keys = self.credentials.get_credential().await.map_err(|error| {
             // The credentials have expired. Fail at once, as requests to ordinary buckets do.
@@ -215,7 +215,7 @@ mod tests {
         }
     }
 
-    #[tokio::test(start_paused = true)]
+    #[s3mq_testkit::test]
     async fn requests_share_a_session_and_wait_for_the_next_only_when_it_has_ended() {
         let config =
             Config::of_server("http://127.0.0.1:1", "queue--use1-az4--x-s3", "key", "secret").unwrap();
@@ -234,7 +234,7 @@ mod tests {
             (USE_FOR, "3", CREATION),
         ] {
             sleep(pause).await;
-            let began = Instant::now();
+            let began = BootInstant::now();
             assert_eq!(futures::future::join_all((0..4).map(get)).await, [session; 4]);
             assert_eq!(began.elapsed(), waited);
         }

@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
+use s3mq_clock::BootInstant;
 use s3mq_rows::Schema;
-use tokio::time::Instant;
 use uuid::Uuid;
 
 use self::late::LONG_PAUSE;
@@ -101,7 +101,7 @@ pub(crate) struct Committer {
     next: u64,
     /// When the request was sent that showed the end of the log, the version before `next`. The time of the answer doesn't
     /// count: it may have been delayed, or this process suspended before reading it.
-    tip_seen: Instant,
+    tip_seen: BootInstant,
     /// Whether a long pause came since the last commit. The entries seen after it may be old enough to be cleaned away
     /// at any moment.
     was_paused: bool,
@@ -145,7 +145,7 @@ const MAX_PAUSE_AFTER_A_CONFLICT: Duration = Duration::from_millis(100);
 
 impl Committer {
     /// A committer that continues after `tip`, the table's latest version according to a request sent at `tip_seen`.
-    pub(crate) fn after(lake: Lake, tip: u64, tip_seen: Instant) -> Self {
+    pub(crate) fn after(lake: Lake, tip: u64, tip_seen: BootInstant) -> Self {
         let timeout = lake.store().config().retry_timeout;
         Self {
             lake,
@@ -187,7 +187,7 @@ impl Committer {
 
     /// A committer for `version`, for the sole writer of a table, which commits many versions at once and in any order.
     pub(crate) fn of_version(lake: Lake, version: u64) -> Self {
-        Self { stale_after: Duration::MAX, ..Self::after(lake, version - 1, Instant::now()) }
+        Self { stale_after: Duration::MAX, ..Self::after(lake, version - 1, BootInstant::now()) }
     }
 
     /// Commits `entry`, which carries `commit_id`, at the next version that is free.
@@ -212,7 +212,7 @@ impl Committer {
         self.witness.keep_checking(&self.lake)?;
         self.turns.give_way_if_asked(&self.lake).await;
         let mut asking = waiting::Asking::default();
-        let start = Instant::now();
+        let start = BootInstant::now();
         let store = self.lake.store().clone();
         let mut tried = store.available_time();
         let mut retries = 0;
@@ -302,13 +302,13 @@ impl Committer {
         }
         let committed = self.confirm_commit(start, retries).await?;
         self.own = entry;
-        self.turns.committed(start);
+        self.turns.committed(start.elapsed());
         asking.committed(&self.lake).await;
         Ok(committed)
     }
 
     /// Finishes a commit whose entry was written, after checking that readers can find it.
-    async fn confirm_commit(&mut self, start: Instant, retries: u32) -> Result<Committed, CoreError> {
+    async fn confirm_commit(&mut self, start: BootInstant, retries: u32) -> Result<Committed, CoreError> {
         let version = self.next;
         // The process may have been suspended between the last check and the PUT.
         let is_passed = !self.tip_exists().await? && self.is_passed().await?;
@@ -391,7 +391,7 @@ impl Committer {
                 }
                 behind_at = self.next + BEHIND;
             }
-            let asked = Instant::now();
+            let asked = BootInstant::now();
             let lake = self.lake.clone();
             let entries =
                 stream::iter(self.next..self.next + at_once).map(|version| lake.poll_entry(version));
@@ -412,7 +412,7 @@ impl Committer {
     async fn pass<P: Proposal>(
         &mut self,
         bytes: &Bytes,
-        asked: Instant,
+        asked: BootInstant,
         proposal: &mut P,
     ) -> Result<Option<Found>, P::Error> {
         let version = self.next;
@@ -471,7 +471,7 @@ impl Committer {
             if self.tip_seen.elapsed() <= self.stale_after {
                 break;
             }
-            let asked = Instant::now();
+            let asked = BootInstant::now();
             let tip = self.lake.read_entry(self.next - 1).await?;
             if !tip.as_ref().is_some_and(|tip| names_the_table(&self.lake, tip)) {
                 self.witness.check(&self.lake).await?;
@@ -485,7 +485,7 @@ impl Committer {
     }
 
     /// Notes that a request sent at `asked` found the version before `next`.
-    fn saw_entry(&mut self, asked: Instant) {
+    fn saw_entry(&mut self, asked: BootInstant) {
         self.was_paused |= self.tip_seen.elapsed() > LONG_PAUSE;
         self.tip_seen = asked;
     }
@@ -507,7 +507,7 @@ impl Committer {
     /// LISTs the log to find its end, and checks that the table may still be written to. The inner error means that it can
     /// no longer be determined whether an earlier PUT of this version was applied.
     async fn look_up_tip(&mut self, unsure: bool) -> Result<Result<(), String>, CoreError> {
-        let asked = Instant::now();
+        let asked = BootInstant::now();
         // List from the version before ours on. Its entry or its checkpoint exists, unless the log was cleaned beyond it.
         let before = self.next.checked_sub(2);
         let versions = self.lake.list_versions(before, usize::MAX).await?;
@@ -537,7 +537,7 @@ impl Committer {
     }
 }
 
-fn failed(version: u64, start: Instant, attempts: u32, detail: String) -> CoreError {
+fn failed(version: u64, start: BootInstant, attempts: u32, detail: String) -> CoreError {
     CoreError::Commit { version, attempts, seconds: start.elapsed().as_secs_f64(), detail }
 }
 

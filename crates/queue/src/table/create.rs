@@ -71,7 +71,7 @@ pub(crate) async fn create_if_absent(
     table: NewTable<'_>,
     append_to_existing: bool,
 ) -> Result<(), CoreError> {
-    let asked = tokio::time::Instant::now();
+    let asked = s3mq_clock::BootInstant::now();
     if lake.first_listed_version().await?.is_some() {
         return Ok(());
     }

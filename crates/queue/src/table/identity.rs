@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use s3mq_clock::BootInstant;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
 
 use super::key_forms::MARKER;
 use super::open::{metadata_of_checkpoint, open};
@@ -76,14 +76,14 @@ pub(crate) struct IdentityCheck {
     version: u64,
     /// The entry's bytes, if they don't name the table.
     known: Option<Bytes>,
-    checked: Instant,
+    checked: BootInstant,
     /// The check that runs beside the commits.
     running: JoinSet<Result<Self, CoreError>>,
 }
 
 impl IdentityCheck {
     /// `version` is a version that the table had when it was opened.
-    pub(crate) fn new(version: u64, opened: Instant) -> Self {
+    pub(crate) fn new(version: u64, opened: BootInstant) -> Self {
         Self { version, known: None, checked: opened, running: JoinSet::new() }
     }
 
@@ -95,7 +95,7 @@ impl IdentityCheck {
             _ => {}
         }
         if self.running.is_empty() && self.checked.elapsed() >= CHECK_INTERVAL {
-            self.checked = Instant::now();
+            self.checked = BootInstant::now();
             let (lake, mut copy) =
                 (lake.clone(), Self { known: self.known.clone(), ..Self::new(self.version, self.checked) });
             self.running.spawn(async move { copy.check(&lake).await.map(|()| copy) });
@@ -105,7 +105,7 @@ impl IdentityCheck {
 
     /// Fails with [`CoreError::MadeAnew`] if the bound table is gone or replaced.
     pub(crate) async fn check(&mut self, lake: &Lake) -> Result<(), CoreError> {
-        self.checked = Instant::now();
+        self.checked = BootInstant::now();
         if lake.table_id().is_none() {
             return Ok(());
         }

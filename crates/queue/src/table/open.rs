@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use delta_kernel::{DeltaResult, Snapshot, SnapshotRef};
 use futures::future::BoxFuture;
+use s3mq_clock::BootInstant;
 use s3mq_rows::Schema;
 use s3mq_seam::spawn_blocking;
-use tokio::time::Instant;
 
 use super::access::{Access, check_columns, is_created_by_s3mq};
 use super::checkpoint::last_checkpoint;
@@ -29,7 +29,7 @@ pub(crate) struct Opened {
     pub version: u64,
     pub protocol: Protocol,
     pub metadata: Metadata,
-    pub asked: Instant,
+    pub asked: BootInstant,
     pub took: Duration,
     /// `None` if the kernel couldn't open the table.
     pub snapshot: Option<SnapshotRef>,
@@ -94,7 +94,7 @@ pub(crate) async fn open_if_there(lake: &Lake) -> Result<Option<Opened>, CoreErr
 
 /// Opens an existing table. Doesn't load the list of its data files, which is long and not needed here.
 pub(crate) async fn open(lake: &Lake) -> Result<Opened, CoreError> {
-    let asked = Instant::now();
+    let asked = BootInstant::now();
     let what = || format!("opening the table at {}", lake.describe());
     let latest = async {
         match state(lake, None).await {

@@ -83,7 +83,7 @@ fn an_entry_counts_from_no_earlier_than_the_store_received_it() {
     let received_ms = LONG_AGO_MS + 1_900;
     for ahead_ms in [-899_000, -1_000, -300, -50, 0, 50, 5_000] {
         let entry = serde_json::json!({ "commitInfo": { "timestamp": received_ms + ahead_ms } }).to_string();
-        let asked = tokio::time::Instant::now();
+        let asked = s3mq_clock::BootInstant::now();
         let read = ReadEntry { version: 1, bytes: Some(entry.into()), written_ms: LONG_AGO_MS, asked };
         let too_late_ms = counts_from_ms(&read) - received_ms;
         assert!((0..=ahead_ms.max(999)).contains(&too_late_ms), "{ahead_ms}: {too_late_ms}");

@@ -321,7 +321,11 @@ impl Proposal for GroupCommit {
         let sealed_us = self.own.iter().map(|file| file.stamps.sealed_us).min().unwrap_or(i64::MAX);
         // Half of the shortest retention, because the process that cleans the log may have a different clock.
         let min_cleaned_age_us = (MIN_RETENTION / 2).as_micros() as i64;
-        if self.anchor.now_us().saturating_sub(sealed_us) > min_cleaned_age_us {
+        // An anchor may not count the time in which the machine slept.
+        let sent_ns =
+            self.own.iter().filter_map(|file| Some(file.upload.as_ref()?.1)).min().unwrap_or(u64::MAX);
+        let since_upload_us = (s3mq_clock::boottime_ns().saturating_sub(sent_ns) / 1_000) as i64;
+        if self.anchor.now_us().saturating_sub(sealed_us).max(since_upload_us) > min_cleaned_age_us {
             let place = self.lake.describe();
             let detail = "versions were cleaned away before this producer had read them; another producer may have \
                           committed this producer's messages in those versions";

@@ -53,7 +53,7 @@ impl AddedColumns {
     pub(super) fn new(tip: Tip) -> Self {
         Self {
             runtime: Handle::current(),
-            reader: Arc::new(Reader { tip, due: tip.asked }.into()),
+            reader: Arc::new(Reader { tip, due: Instant::now() }.into()),
             last_read: Mutex::new(ready(()).boxed().shared()),
             compared: Mutex::new(tip.version),
         }
@@ -78,7 +78,7 @@ impl Reader {
     /// Has `lake` learn the latest `metaData`. The producer's commits have read the log up to the version `committed`.
     async fn read(&mut self, lake: &Lake, committed: u64) {
         let known_schema = || lake.known_metadata()?.metadata.schema_string.clone();
-        let (asked, before) = (Instant::now(), known_schema());
+        let (began, asked, before) = (Instant::now(), s3mq_clock::BootInstant::now(), known_schema());
         let log = Committer::after(lake.clone(), self.tip.version.max(committed), self.tip.asked);
         match log.with_access(Access::Maintain).find_tip().await {
             Ok(version) => self.tip = Tip { version, asked, checkpoint: None },
@@ -87,7 +87,7 @@ impl Reader {
         }
         if known_schema() == before {
             self.due =
-                self.due.max(asked) + READ_INTERVAL.max(asked.elapsed().min(MAX_WAIT) * INTERVAL_IN_READS);
+                self.due.max(began) + READ_INTERVAL.max(began.elapsed().min(MAX_WAIT) * INTERVAL_IN_READS);
         }
     }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use s3mq_clock::Timer;
-use tokio::time::{sleep, sleep_until};
+use tokio::time::sleep;
 
 use super::{Error, Shared};
 use crate::error::{CoreError, ErrorKind};
@@ -69,7 +69,7 @@ impl Shared {
                 .with_access(Access::to_write(self.rules.schema.as_ref()));
             let fenced = async {
                 // Epochs that fail at once must not fill the log with their ends.
-                sleep_until(epochs.tip.asked + MAX_BACKOFF).await;
+                sleep(MAX_BACKOFF.saturating_sub(epochs.tip.asked.elapsed())).await;
                 commit_when_possible(fence).await
             };
             let fenced = tokio::select! {

@@ -32,7 +32,7 @@ fn a_commit_that_strays_far_beyond_the_end_of_the_next_table_is_taken_back() {
         let (connection, frozen) = table(&world.bucket).await;
         let frozen = frozen.bound();
         frozen.found_table("of a deleted table", true, 0).unwrap();
-        let mut old = Committer::after(frozen, 5_000, Instant::now());
+        let mut old = Committer::after(frozen, 5_000, s3mq_clock::BootInstant::now());
         connection.freeze(Frozen::BeforeACommit);
         let id = random::id();
         let commit = tokio::spawn(async move { old.commit(commit_of_nothing(id, 0).into(), id).await });

@@ -8,9 +8,9 @@ use std::collections::HashMap;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
+use s3mq_clock::BootInstant;
 use s3mq_seam::random;
 use serde_json::Value;
-use tokio::time::Instant;
 
 use super::{Committer, Fixed};
 use crate::error::CoreError;
@@ -52,7 +52,7 @@ async fn try_repair(
     entry: &Bytes,
     files: &[StoredFile],
 ) -> Result<(), CoreError> {
-    let (new, asked) = (Lake::new(lake.store(), lake.prefix().clone())?.bound(), Instant::now());
+    let (new, asked) = (Lake::new(lake.store(), lake.prefix().clone())?.bound(), BootInstant::now());
     if new.read_entry(version).await?.as_ref() != Some(entry) || !has_table(&new).await? {
         return Ok(());
     }
@@ -101,7 +101,7 @@ async fn allows(lake: &Lake, version: u64, access: &Access) -> Result<bool, Core
 /// Removes the files of the stray entry that are gone, and sets its transaction identifiers back: a program would take them
 /// for its progress in this table.
 async fn undo(lake: &Lake, version: u64, entry: &Bytes) -> Result<(), CoreError> {
-    let asked = Instant::now();
+    let asked = BootInstant::now();
     let actions: Vec<Value> =
         serde_json::Deserializer::from_slice(entry).into_iter().map_while(Result::ok).collect();
     let mut gone = Vec::new();

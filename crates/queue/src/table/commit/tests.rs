@@ -39,13 +39,14 @@ async fn versions(lake: &Lake) -> Vec<u64> {
 #[s3mq_testkit::test]
 async fn a_committer_far_behind_catches_up_at_once() {
     let (_server, lake) = table().await;
-    let mut other = Committer::after(lake.clone(), 1, Instant::now());
+    let mut other = Committer::after(lake.clone(), 1, BootInstant::now());
     for _ in 0..60 {
         let (commit_id, bytes) = entry();
         other.commit(bytes, commit_id).await.unwrap();
     }
     let (commit_id, bytes) = entry();
-    let committed = Committer::after(lake.clone(), 1, Instant::now()).commit(bytes, commit_id).await.unwrap();
+    let committed =
+        Committer::after(lake.clone(), 1, BootInstant::now()).commit(bytes, commit_id).await.unwrap();
     assert_eq!((committed.version, committed.retries, committed.conflicts), (62, 1, 1));
 }
 
@@ -55,7 +56,8 @@ async fn a_commit_whose_answer_was_lost_is_recognised_as_ours() {
     let (commit_id, bytes) = entry();
     // The PUT was applied; only the answer got lost, so the committer PUTs the same bytes again.
     assert!(matches!(lake.write_entry(2, bytes.clone(), commit_id).await.unwrap(), (Written::Yes, 1)));
-    let committed = Committer::after(lake.clone(), 1, Instant::now()).commit(bytes, commit_id).await.unwrap();
+    let committed =
+        Committer::after(lake.clone(), 1, BootInstant::now()).commit(bytes, commit_id).await.unwrap();
     assert_eq!((committed.version, committed.retries, committed.conflicts), (2, 0, 0));
     assert_eq!(versions(&lake).await, [0, 1, 2]);
 }
@@ -68,7 +70,7 @@ async fn versions_of_others_are_passed_without_a_gap() {
         assert!(matches!(lake.write_entry(version, bytes, commit_id).await.unwrap(), (Written::Yes, 1)));
     }
     let (commit_id, bytes) = entry();
-    let mut committer = Committer::after(lake.clone(), 1, Instant::now());
+    let mut committer = Committer::after(lake.clone(), 1, BootInstant::now());
     let committed = committer.commit(bytes, commit_id).await.unwrap();
     assert_eq!((committed.version, committed.retries, committed.conflicts), (5, 1, 1));
     let (commit_id, bytes) = entry();
@@ -105,7 +107,7 @@ async fn a_version_that_cannot_be_read_is_not_passed_over() {
     let (server, lake) = table_on(config).await;
     let (commit_id, bytes) = entry();
     let mut committer =
-        Committer { stale_after: Duration::ZERO, ..Committer::after(lake.clone(), 1, Instant::now()) };
+        Committer { stale_after: Duration::ZERO, ..Committer::after(lake.clone(), 1, BootInstant::now()) };
     assert_eq!(committer.commit(bytes, commit_id).await.unwrap().version, 2);
     assert_eq!(versions(&lake).await, [0, 1, 2]);
     assert!(server.fault_counts().iter().all(|count| count.fired > 0), "{:?}", server.fault_counts());
@@ -115,7 +117,7 @@ async fn a_version_that_cannot_be_read_is_not_passed_over() {
 #[s3mq_testkit::test]
 async fn with_company_the_tip_is_known_before_the_put() {
     let (_server, lake) = table().await;
-    let [mut ours, mut other] = [(); 2].map(|()| Committer::after(lake.clone(), 1, Instant::now()));
+    let [mut ours, mut other] = [(); 2].map(|()| Committer::after(lake.clone(), 1, BootInstant::now()));
     assert!(!ours.is_contended());
     let mut conflicts = Vec::new();
     for _ in 0..10 {
@@ -136,7 +138,7 @@ async fn with_company_the_tip_is_known_before_the_put() {
 #[s3mq_testkit::test]
 async fn whoever_is_alone_again_looks_no_further() {
     let (_server, lake) = table().await;
-    let [mut ours, mut other] = [(); 2].map(|()| Committer::after(lake.clone(), 1, Instant::now()));
+    let [mut ours, mut other] = [(); 2].map(|()| Committer::after(lake.clone(), 1, BootInstant::now()));
     for _ in 0..200 {
         let (commit_id, bytes) = entry();
         other.commit(bytes, commit_id).await.unwrap();
@@ -148,24 +150,22 @@ async fn whoever_is_alone_again_looks_no_further() {
     assert!(!ours.is_contended());
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[s3mq_testkit::test]
 async fn after_a_long_pause_the_tip_is_looked_up_before_writing() {
     let (_server, lake) = table().await;
-    let mut committer = Committer::after(lake.clone(), 1, Instant::now());
+    let mut committer = Committer::after(lake.clone(), 1, BootInstant::now());
     for _ in 0..3 {
         Producer::open(&lake, ProducerOptions::default()).await.unwrap().finish().await.unwrap();
     }
-    // The log is checkpointed and cleaned up to version 3 while this producer is stopped: a PUT of
+    // The log is checkpointed and cleaned up to version 3 while this machine sleeps: a PUT of
     // version 2 would succeed, and no reader would ever look there.
-    let mut table = deltalake::DeltaTable::new(lake.log().clone());
-    table.load().await.unwrap();
-    deltalake::checkpoints::create_checkpoint(&table, None).await.unwrap();
+    crate::table::checkpoint::make_checkpoint(&lake, 4, Default::default()).await.1.unwrap();
     for version in 0..4 {
         use object_store::ObjectStoreExt;
         let path = object_store::path::Path::from(format!("queue/_delta_log/{version:020}.json"));
         lake.store().objects().delete(&path).await.unwrap();
     }
-    committer.tip_seen = Instant::now() - TIP_MAY_BE_STALE * 2;
+    s3mq_testkit::suspend(TIP_MAY_BE_STALE * 2);
     let (commit_id, bytes) = entry();
     assert_eq!(committer.commit(bytes, commit_id).await.unwrap().version, 5);
     assert_eq!(versions(&lake).await, [4, 5]);
@@ -181,7 +181,7 @@ async fn a_refusal_is_final_and_names_the_version() {
     *secret_key = "wrong".to_owned();
     let lake = Lake::new(&Store::connect(config).await.unwrap(), "queue".parse().unwrap()).unwrap();
     let (commit_id, bytes) = entry();
-    let error = Committer::after(lake, 1, Instant::now()).commit(bytes, commit_id).await.unwrap_err();
+    let error = Committer::after(lake, 1, BootInstant::now()).commit(bytes, commit_id).await.unwrap_err();
     assert!(matches!(error, CoreError::Commit { version: 2, attempts: 1, .. }), "{error}");
     server.shutdown().await;
 }
@@ -203,7 +203,7 @@ async fn cleaned_meanwhile(lake: &Lake) {
 async fn a_commit_that_may_have_been_cleaned_away_is_not_sent_again() {
     let (_server, lake) = table().await;
     let mut committer =
-        Committer { stale_after: Duration::ZERO, ..Committer::after(lake.clone(), 1, Instant::now()) };
+        Committer { stale_after: Duration::ZERO, ..Committer::after(lake.clone(), 1, BootInstant::now()) };
     cleaned_meanwhile(&lake).await;
     // A PUT of version 2 got no answer, so our entry may be among those that were cleaned away.
     let unknown = committer.look_up_tip(true).await.unwrap().unwrap_err();
@@ -233,7 +233,7 @@ async fn versions_that_a_cleanup_left_are_read_before_a_commit() {
     }
     let (_server, lake) = table().await;
     let mut committer =
-        Committer { stale_after: Duration::ZERO, ..Committer::after(lake.clone(), 1, Instant::now()) };
+        Committer { stale_after: Duration::ZERO, ..Committer::after(lake.clone(), 1, BootInstant::now()) };
     cleaned_meanwhile(&lake).await;
     let (commit_id, entry) = entry();
     let mut noting = Noting(Fixed { commit_id, entry }, Vec::new());
@@ -244,13 +244,13 @@ async fn versions_that_a_cleanup_left_are_read_before_a_commit() {
 #[s3mq_testkit::test]
 async fn a_commit_below_a_cleaned_log_is_never_acknowledged() {
     let (_server, lake) = table().await;
-    let mut committer = Committer::after(lake.clone(), 1, Instant::now());
+    let mut committer = Committer::after(lake.clone(), 1, BootInstant::now());
     cleaned_meanwhile(&lake).await;
     // The producer was stopped between its look at the log's end and the PUT, which the store has accepted.
     let (commit_id, bytes) = entry();
     assert!(matches!(lake.write_entry(2, bytes, commit_id).await.unwrap(), (Written::Yes, 1)));
     committer.stale_after = Duration::ZERO;
-    let error = committer.confirm_commit(Instant::now(), 0).await.unwrap_err();
+    let error = committer.confirm_commit(BootInstant::now(), 0).await.unwrap_err();
     assert!(matches!(error, CoreError::Commit { version: 2, attempts: 1, .. }), "{error}");
     assert!(error.to_string().contains("cleaned"), "{error}");
 }
@@ -261,7 +261,7 @@ async fn a_commit_below_a_checkpoint_is_never_acknowledged() {
     use object_store::ObjectStoreExt;
     for others in [1, 3] {
         let (_server, lake) = table().await;
-        let mut committer = Committer::after(lake.clone(), 1, Instant::now());
+        let mut committer = Committer::after(lake.clone(), 1, BootInstant::now());
         for _ in 0..others {
             Producer::open(&lake, ProducerOptions::default()).await.unwrap().finish().await.unwrap();
         }
@@ -273,7 +273,7 @@ async fn a_commit_below_a_checkpoint_is_never_acknowledged() {
         let (commit_id, bytes) = entry();
         assert!(matches!(lake.write_entry(2, bytes, commit_id).await.unwrap(), (Written::Yes, 1)));
         committer.stale_after = Duration::ZERO;
-        let error = committer.confirm_commit(Instant::now(), 0).await.unwrap_err();
+        let error = committer.confirm_commit(BootInstant::now(), 0).await.unwrap_err();
         assert!(error.to_string().contains("cleaned"), "{others}: {error}");
     }
 }
@@ -289,7 +289,7 @@ async fn the_first_commit_after_a_checkpoint_stands() {
         lake.store().objects().delete(&path).await.unwrap();
     }
     let mut committer =
-        Committer { stale_after: Duration::ZERO, ..Committer::after(lake.clone(), 1, Instant::now()) };
+        Committer { stale_after: Duration::ZERO, ..Committer::after(lake.clone(), 1, BootInstant::now()) };
     for version in 2..4 {
         let (commit_id, bytes) = entry();
         assert_eq!(committer.commit(bytes, commit_id).await.unwrap().version, version);
@@ -306,7 +306,7 @@ async fn what_a_late_answer_shows_is_as_old_as_the_question() {
     let (_server, lake) = table_on(config).await;
     // Reading another writer's version 2 is slow.
     Producer::open(&lake, ProducerOptions::default()).await.unwrap().finish().await.unwrap();
-    let mut committer = Committer::after(lake.clone(), 1, Instant::now());
+    let mut committer = Committer::after(lake.clone(), 1, BootInstant::now());
     committer.catch_up().await.unwrap();
     assert!(committer.tip_seen.elapsed() >= late);
     // Checking the version before ours is slow too.
@@ -319,7 +319,7 @@ async fn what_a_late_answer_shows_is_as_old_as_the_question() {
 async fn a_commit_to_a_slow_store_is_looked_into_and_stands() {
     let (_server, lake) = table().await;
     let mut committer =
-        Committer { stale_after: Duration::ZERO, ..Committer::after(lake.clone(), 1, Instant::now()) };
+        Committer { stale_after: Duration::ZERO, ..Committer::after(lake.clone(), 1, BootInstant::now()) };
     for version in 2..5 {
         let (commit_id, bytes) = entry();
         assert_eq!(committer.commit(bytes, commit_id).await.unwrap().version, version);
@@ -332,7 +332,7 @@ async fn a_table_that_is_gone_gets_no_stray_version() {
     use object_store::ObjectStoreExt;
     let (_server, lake) = table().await;
     let mut committer =
-        Committer { stale_after: Duration::ZERO, ..Committer::after(lake.clone(), 1, Instant::now()) };
+        Committer { stale_after: Duration::ZERO, ..Committer::after(lake.clone(), 1, BootInstant::now()) };
     for version in 0..2 {
         let path = object_store::path::Path::from(format!("queue/_delta_log/{version:020}.json"));
         lake.store().objects().delete(&path).await.unwrap();

@@ -62,9 +62,9 @@ impl Turns {
         }
     }
 
-    /// Notes that our commit, begun at `start`, has just succeeded.
-    pub(super) fn committed(&mut self, start: Instant) {
-        let (gap, took) = (start - self.last.0, start.elapsed());
+    /// Notes that our commit has just succeeded, and how long it `took`.
+    pub(super) fn committed(&mut self, took: Duration) {
+        let gap = self.last.0.elapsed().saturating_sub(took);
         self.streak = self.streak.saturating_add_signed(if gap < 2 * took { 1 } else { -1 }).min(MIN_STREAK);
         // One slow commit says little about a round trip.
         let usual = if self.last.1.is_zero() { took } else { took.min(self.last.1 * 5 / 4) };
@@ -112,7 +112,7 @@ mod tests {
             let start = Instant::now();
             pauses += usize::from(start > ready);
             sleep(Duration::from_millis(10)).await;
-            turns.committed(start);
+            turns.committed(start.elapsed());
             sleep(Duration::from_millis(gap_ms)).await;
         }
         pauses
@@ -125,7 +125,7 @@ mod tests {
         for took_ms in [8, 8, 8, 600] {
             let start = Instant::now();
             sleep(Duration::from_millis(took_ms)).await;
-            turns.committed(start);
+            turns.committed(start.elapsed());
         }
         let ready = Instant::now();
         turns.give_way().await;

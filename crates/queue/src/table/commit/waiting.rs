@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use object_store::ObjectStoreExt;
 use object_store::path::Path;
+use s3mq_clock::BootInstant;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::log::lake::Lake;
@@ -27,13 +27,13 @@ fn key(lake: &Lake) -> Path {
 /// The side of the writer that waits, for one commit.
 #[derive(Default)]
 pub(super) struct Asking {
-    asked: Option<Instant>,
+    asked: Option<BootInstant>,
     has_warned: bool,
 }
 
 impl Asking {
     /// Asks for a pause if a commit that began at `start` has waited for long.
-    pub(super) async fn lost(&mut self, lake: &Lake, start: Instant, versions: u32) {
+    pub(super) async fn lost(&mut self, lake: &Lake, start: BootInstant, versions: u32) {
         if versions <= BAD_LUCK || self.asked.unwrap_or(start).elapsed() < INTERVAL {
             return;
         }
@@ -47,7 +47,7 @@ impl Asking {
             );
         }
         let _ = lake.store().objects().put(&key(lake), s3mq_seam::random::id().to_string().into()).await;
-        self.asked = Some(Instant::now());
+        self.asked = Some(BootInstant::now());
     }
 
     pub(super) async fn committed(self, lake: &Lake) {
@@ -60,7 +60,7 @@ impl Asking {
 /// The side of the busy producer.
 #[derive(Debug, Default)]
 pub(super) struct Listening {
-    looked: Option<Instant>,
+    looked: Option<BootInstant>,
     look: JoinSet<Option<String>>,
     /// The ETag of the last request.
     seen: Option<String>,
@@ -69,8 +69,8 @@ pub(super) struct Listening {
 impl Listening {
     /// Whether a writer has asked for a pause. It never waits for the store.
     pub(super) fn is_asked(&mut self, lake: &Lake) -> bool {
-        if self.looked.get_or_insert_with(Instant::now).elapsed() >= INTERVAL && self.look.is_empty() {
-            self.looked = Some(Instant::now());
+        if self.looked.get_or_insert_with(BootInstant::now).elapsed() >= INTERVAL && self.look.is_empty() {
+            self.looked = Some(BootInstant::now());
             let (store, key) = (lake.store().clone(), key(lake));
             self.look.spawn(async move {
                 let request = store.objects().get(&key).await.ok()?.meta;
