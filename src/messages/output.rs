@@ -105,9 +105,14 @@ impl Output {
 
     /// A file that isn't empty, opened for reading, and its length; `None` if it may not be read.
     fn written_before(&self) -> Option<(File, u64)> {
-        let length = length(self.file.as_ref()?).ok().filter(|length| *length > 0)?;
-        let file = File::open("/dev/fd/1").ok()?;
-        Some((file, length))
+        let file = self.file.as_ref()?;
+        let length = length(file).ok().filter(|length| *length > 0)?;
+        let opened = s3mq_system::path_of(file).and_then(File::open).inspect_err(|error| {
+            warn(&format!(
+                "the output file can't be read ({error}); check that it ended with a whole message"
+            ));
+        });
+        Some((opened.ok()?, length))
     }
 }
 

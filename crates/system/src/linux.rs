@@ -1,5 +1,6 @@
 //! The implementation for Linux, which offers more than POSIX.
 
+use std::os::fd::AsRawFd;
 use std::path::PathBuf;
 use std::{fs, io};
 
@@ -54,4 +55,9 @@ pub fn set_thread_nice(nice: i32) -> io::Result<()> {
 /// process ends, but it does nothing to a running process.
 pub fn continue_when_parent_ends() -> io::Result<()> {
     Ok(set_parent_process_death_signal(Some(Signal::CONT))?)
+}
+
+/// A path by which an open file can be opened again, with other rights.
+pub fn path_of(file: &fs::File) -> io::Result<PathBuf> {
+    Ok(format!("/proc/self/fd/{}", file.as_raw_fd()).into())
 }

@@ -51,3 +51,12 @@ pub fn set_thread_nice(_nice: i32) -> io::Result<()> {
 pub fn continue_when_parent_ends() -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
+
+/// A path by which an open file can be opened again, with other rights. On macOS, `/dev/fd` gives only the same rights.
+pub fn path_of(file: &std::fs::File) -> io::Result<PathBuf> {
+    #[cfg(target_vendor = "apple")]
+    let path = rustix::fs::getpath(file)?.into_string().map_err(io::Error::other)?;
+    #[cfg(not(target_vendor = "apple"))]
+    let path = format!("/dev/fd/{}", std::os::fd::AsRawFd::as_raw_fd(file));
+    Ok(path.into())
+}
