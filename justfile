@@ -14,6 +14,10 @@ test:
 test-system:
     cargo test-quick --test system
 
+# Run the tests of commands with the fallbacks that macOS uses
+test-portable:
+    cargo test-quick -p s3mq --features s3mq-system/portable --test commands
+
 # Run the ignored tests too, with what they need set up
 test-all dir="target/venv": test test-system
     scripts/with-minio.sh scripts/test-ignored.sh {{dir}}

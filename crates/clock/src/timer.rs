@@ -22,7 +22,7 @@ impl Timer {
     /// Creates a timer on the current tokio runtime.
     #[allow(deprecated, reason = "an OwnedFd keeps what the unsafe successor of `new` asks to be promised")]
     pub fn new() -> Self {
-        if s3mq_seam::is_simulated() {
+        if s3mq_seam::is_simulated() || s3mq_system::IS_PORTABLE {
             return Self { fd: None };
         }
         Self { fd: exact::create().and_then(AsyncFd::new).ok() }

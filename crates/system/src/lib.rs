@@ -3,7 +3,7 @@
 //! `linux` and `portable` have the same functions. The second needs only POSIX and sysinfo, and serves macOS; on Linux the
 //! tests run against both. What the system doesn't report is `None`.
 
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", not(feature = "portable")))]
 mod linux;
 #[cfg_attr(
     target_os = "linux",
@@ -17,11 +17,14 @@ mod tests;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use sysinfo::{CpuRefreshKind, System};
 
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", not(feature = "portable")))]
 pub use linux::*;
-#[cfg(not(target_os = "linux"))]
+#[cfg(any(not(target_os = "linux"), feature = "portable"))]
 pub use portable::*;
 pub use stdio::Stream;
+
+/// Whether the portable fallbacks are in use.
+pub const IS_PORTABLE: bool = cfg!(any(not(target_os = "linux"), feature = "portable"));
 
 /// The name of this host.
 pub fn host_name() -> Option<String> {
