@@ -298,8 +298,12 @@ impl Foreign {
 impl fmt::Display for Foreign {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let at_least = if self.is_at_least { "at least " } else { "" };
-        let objects = if self.count == 1 { "object" } else { "objects" };
-        write!(f, "{at_least}{} {objects} that s3mq didn't make, the first is `{}`", self.count, self.first)
+        let objects = if self.count == 1 {
+            "object of another program or table"
+        } else {
+            "objects of other programs or tables"
+        };
+        write!(f, "{at_least}{} {objects}, the first is `{}`", self.count, self.first)
     }
 }
 
