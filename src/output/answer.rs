@@ -15,8 +15,7 @@ const MAX_WORDS: usize = 120;
 const MAX_COLUMNS: usize = 100;
 
 /// The columns that a table can do without if it is too wide, in this order.
-const DISPENSABLE: [&str; 7] =
-    ["95 % sure", "p50", "clocks", "catching up", "objects", "requests/s", "a month"];
+const DISPENSABLE: [&str; 6] = ["95 % sure", "p50", "clocks", "catching up", "objects", "requests/s"];
 /// Longer names, such as paths, lose their beginning.
 const MAX_NAME: usize = 26;
 

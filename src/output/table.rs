@@ -214,7 +214,7 @@ fn aligned_within(source: &str, rows: Vec<Row>, dispensable: &[&str], max_width:
 }
 
 /// Lays out `rows` as lines, and says whether all columns fit. The first row has the names of the columns. The columns
-/// named in `left` are aligned left.
+/// named in `left` are aligned left. Columns that neither fit nor are dispensable continue below, with the first column.
 pub(super) fn grid(
     rows: &[Vec<String>],
     dispensable: &[&str],
@@ -229,14 +229,29 @@ pub(super) fn grid(
             columns.retain(|&(column, _)| head[column] != *name);
         }
     }
-    let line = |row: &Vec<String>| {
+    let line = |row: &Vec<String>, columns: &[(usize, usize)]| {
         let cells = columns.iter().map(|&(column, width)| match left.contains(&head[column].as_str()) {
             true => format!("{:<width$}", row[column]),
             false => format!("{:>width$}", row[column]),
         });
         Vec::from_iter(cells).join("  ").trim_end().to_owned()
     };
-    (rows.iter().map(line).collect(), columns.len() == head.len())
+    let mut blocks = Vec::<Vec<(usize, usize)>>::new();
+    for &column in &columns {
+        match blocks.last_mut() {
+            Some(block)
+                if block.len() == 1
+                    || block.iter().map(|(_, width)| width + 2).sum::<usize>() + column.1 <= max_width =>
+            {
+                block.push(column)
+            }
+            Some(_) => blocks.push(vec![columns[0], column]),
+            None => blocks.push(vec![column]),
+        }
+    }
+    let blocks =
+        Vec::from_iter(blocks.iter().map(|block| Vec::from_iter(rows.iter().map(|row| line(row, block)))));
+    (blocks.join(&String::new()), columns.len() == head.len())
 }
 
 pub(super) fn or_dash(text: Option<String>) -> String {

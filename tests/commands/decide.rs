@@ -142,3 +142,13 @@ fn a_search_for_an_objective_out_of_reach_fails_and_leaves_its_report() {
         search.exits(4).read(&format!("{command}-results/report.html"));
     }
 }
+
+#[test]
+fn a_plan_fits_80_columns_and_keeps_its_cost() {
+    let plan =
+        s3mq("plan --rate 6000 --message-size 400B --subscription billing --retention 7d --producers 3")
+            .env("COLUMNS", "80")
+            .run();
+    assert!(plan.exits(0).stdout.lines().all(|line| line.chars().count() <= 80));
+    snapshot!([plan.stdout.clone()]);
+}
