@@ -78,8 +78,7 @@ fn flags_of_file(
 ) -> Result<Vec<String>, String> {
     let mut entries = Vec::from_iter(read_toml::<BTreeMap<Spanned<String>, Value>>(text)?);
     entries.sort_by_key(|(key, _)| key.span().start);
-    let excludes = |one: &Arg, other: &Arg| command.get_arg_conflicts_with(one).contains(&other);
-    let clash = |one: &Arg, other: &Arg| one == other || excludes(one, other) || excludes(other, one);
+    let clash = |one: &Arg, other: &Arg| one == other || conflict(command, one, other);
     let (mut flags, mut taken) = (Vec::new(), Vec::<(_, &Arg)>::new());
     for (key, value) in &entries {
         let name = key.get_ref();
@@ -150,13 +149,18 @@ fn merge_properties(flags: &mut Vec<String>, option: &Arg, given: &ArgMatches) {
     }
 }
 
+pub(super) fn conflict(command: &Command, one: &Arg, other: &Arg) -> bool {
+    command.get_arg_conflicts_with(one).contains(&other)
+        || command.get_arg_conflicts_with(other).contains(&one)
+}
+
 /// The option's name in `--NAME` or `--NAME=VALUE`.
-fn name_in(flag: &str) -> Option<&str> {
+pub(super) fn name_in(flag: &str) -> Option<&str> {
     flag.split('=').next()?.strip_prefix("--")
 }
 
 /// The option that has this name or alias.
-fn option_named<'a>(command: &'a Command, name: &str) -> Option<&'a Arg> {
+pub(super) fn option_named<'a>(command: &'a Command, name: &str) -> Option<&'a Arg> {
     command.get_arguments().filter(|option| option.get_id() != CONFIG).find(|option| {
         let aliases = option.get_all_aliases().unwrap_or_default();
         option.get_long().into_iter().chain(aliases).any(|own| own.eq_ignore_ascii_case(name))

@@ -48,6 +48,7 @@ use clap::builder::BoolishValueParser;
 use clap::{Arg, ArgAction, CommandFactory, FromArgMatches, Parser, Subcommand};
 use futures::future::BoxFuture;
 
+use self::config_file::{conflict, name_in, option_named};
 pub use crate::output::console::say;
 pub use crate::system::signals;
 pub use failure::Failure;
@@ -178,6 +179,29 @@ fn without_variables_of_benches(command: clap::Command) -> clap::Command {
     })
 }
 
+/// Lets a flag override the variables of the options that it conflicts with, as a range does with `S3MQ_RATE`.
+fn without_overridden_variables(definition: clap::Command, typed: &[OsString]) -> clap::Command {
+    let Some(command) = typed.get(1).and_then(|name| definition.find_subcommand(name)) else {
+        return definition;
+    };
+    let flags =
+        Vec::from_iter(typed.iter().filter_map(|word| option_named(command, name_in(word.to_str()?)?)));
+    let is_overridden = |option: &&Arg| {
+        option.get_env().and_then(std::env::var_os).is_some()
+            && flags.iter().any(|flag| conflict(command, option, flag))
+    };
+    let overridden = Vec::from_iter(command.get_arguments().filter(is_overridden).map(Arg::get_id).cloned());
+    if overridden.is_empty() {
+        return definition;
+    }
+    let name = command.get_name().to_owned();
+    definition.mut_subcommand(name, |command| {
+        command.mut_args(
+            |option| if overridden.contains(option.get_id()) { option.env(None::<&str>) } else { option },
+        )
+    })
+}
+
 /// Parses the command line of another program whose options work like ours. Exits if it is invalid.
 pub fn parse<Args: Parser>() -> Args {
     let matches = Args::command().mut_args(common).get_matches();
@@ -229,7 +253,7 @@ fn parse_line(typed: Vec<OsString>) -> Result<Parsed, Failure> {
     if let Some(role) = storage::variable(crate::launch::local::ROLE_VARIABLE) {
         return Ok(Parsed::Command(Box::pin(role::run_child(role, typed))));
     }
-    let definition = Cli::definition();
+    let definition = without_overridden_variables(Cli::definition(), &typed);
     let line = config_file::expanded(typed.clone(), &definition)?;
     let wants_summary = line.iter().any(|word| word == "-h");
     let parser = if wants_summary { help::shortened(definition.clone()) } else { definition.clone() };

@@ -152,3 +152,14 @@ fn a_plan_fits_80_columns_and_keeps_its_cost() {
     assert!(plan.exits(0).stdout.lines().all(|line| line.chars().count() <= 80));
     snapshot!([plan.stdout.clone()]);
 }
+
+#[test]
+fn a_flag_overrides_the_variable_of_an_option_that_it_conflicts_with() {
+    for (flags, variable, rates) in [
+        ("--range-start 10 --range-end 30 --range-step 10", "S3MQ_RATE", 3),
+        ("--rate 7", "S3MQ_RANGE_START", 1),
+    ] {
+        let plan = s3mq(&format!("plan --json {flags}")).env(variable, "5").run();
+        assert_eq!(json_lines(plan.exits(0)).len(), rates);
+    }
+}
