@@ -54,6 +54,13 @@ impl Console {
         Self { progress: None, transport: None, quiet, notes: Vec::new(), remaining: Remaining::default() }
     }
 
+    /// Says for how long a command sends at most, if that is minutes. `how` may complete the sentence.
+    pub(crate) fn announce(&self, seconds: f64, how: &str) {
+        if seconds > 60.0 && !self.quiet {
+            log(&format!("the runs send for at most {} minutes{how}", (seconds / 60.0).ceil()));
+        }
+    }
+
     /// Notes a step of the progress. On a terminal, it is gone when the answer comes.
     pub(crate) fn note(&mut self, line: &str) {
         const SHOWN: usize = 12;

@@ -33,6 +33,7 @@ pub(crate) async fn run(
     }
     let configs = Vec::from_iter(tried.iter().map(|one| one.config.clone()));
     session.earlier = PreviousResults::all(&session.output_dir, &configs)?;
+    announce(session, &configs, max);
     let ran = async {
         for one in &mut tried {
             one.run(session).await?;
@@ -55,6 +56,16 @@ pub(crate) async fn run(
     let goal = if objective.is_empty() { "sustains the rate" } else { "meets the objective" };
     let message = format!("no commit interval {goal}; try other --commit-intervals");
     if has_best { Ok(()) } else { Err(Failure { exit: Exit::AssertionFailed, message }) }
+}
+
+/// Says how long tuning takes if every interval needs a longer run.
+fn announce(session: &Session, configs: &[Config], max: Seconds) {
+    let objective = RunContext::new(&session.config().info).objective;
+    let trials: f64 = configs.iter().map(|config| config.info.run.seconds_to_stream.as_f64()).sum();
+    let may_run_longer = |config: &&Config| !objective.is_empty() && max > config.info.run.seconds_to_stream;
+    let longer = configs.iter().filter(may_run_longer).count() as f64 * max.as_f64();
+    let how = format!(": {trials:.0} s of trials, and the rest only while the objective is undecided");
+    session.console.announce(trials + longer, if longer > 0.0 { &how } else { "" });
 }
 
 /// The runs to try for an interval: one with the given options, and one with group commit toggled if that may do

@@ -62,6 +62,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         say(&format!("capacity: {} messages/s{of}", found.rate));
     };
     let mut session = setup.start(&[capacity.first]).await?;
+    session.console.announce(session.sides.len() as f64 * args.max_seconds.as_f64(), " (--max-seconds)");
     let searched = match session.sides.len() {
         1 => capacity.run(&mut session, &objective, announce).await,
         _ => both::capacity(&mut session, &capacity, &objective, announce).await,
