@@ -1,6 +1,7 @@
 //! `s3mq maintain`.
 
 use clap::Args as ClapArgs;
+use s3mq_queue::Maintained;
 
 use super::failure::Failure;
 use super::role::{interrupted, report};
@@ -8,8 +9,8 @@ use super::storage::StorageArgs;
 use crate::exit::Exit;
 use crate::model::config::{DELETED_FILE_RETENTION, parse_deleted_file_retention, parse_retention};
 use crate::model::events::{Event, MaintenanceRound};
-use crate::model::units::Seconds;
-use crate::output::console::{say_json, warn};
+use crate::model::units::{Seconds, grouped};
+use crate::output::console::{is_terminal, log, say_json, warn};
 use crate::system::signals;
 use crate::transport::delta::connect_store;
 use s3mq_clock::{monotonic_ns, wall_us};
@@ -72,6 +73,15 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     stop.run_until_cancelled(work).await.unwrap_or_else(|| Err(interrupted())).map_err(report)
 }
 
+fn summary(round: &Maintained, seconds: f64) -> String {
+    let [expired, compacted, data, log] =
+        [round.expired_files, round.compacted_files, round.deleted_data_files, round.deleted_log_files]
+            .map(grouped);
+    format!(
+        "The round took {seconds:.1} s. Data files: {expired} expired, {compacted} compacted, {data} deleted. Log files: {log} deleted."
+    )
+}
+
 async fn rounds(queue: &Queue, args: &Args) -> Result<Exit, Failure> {
     let options = RetentionOptions {
         retention: args.retention.as_duration(),
@@ -88,7 +98,11 @@ async fn rounds(queue: &Queue, args: &Args) -> Result<Exit, Failure> {
             Ok(maintained) => {
                 has_worked = true;
                 let seconds = (monotonic_ns() - started_ns) as f64 / 1e9;
+                let summary = summary(&maintained, seconds);
                 say_json(&Event::Maintained(MaintenanceRound { maintained, started_us, seconds }));
+                if is_terminal(&std::io::stderr()) {
+                    log(&summary);
+                }
             }
             // Once a round has succeeded, a failure may be temporary, so the next round is tried.
             Err(error) if has_worked => warn(&Failure::from(error).message),
