@@ -76,7 +76,7 @@ def check(browser, report, directories):
             overflow = page.evaluate("document.documentElement.scrollWidth - document.documentElement.clientWidth")
             if overflow > 0:
                 problems.append(f"{here}it is {overflow} px wider than the window")
-            if width == DESK and (cut := page.eval_on_selector_all(".scroll", CUT_OFF)):
+            if cut := page.eval_on_selector_all(".scroll" if width == DESK else "[aria-label=Answer]", CUT_OFF):
                 problems.append(f"{here}these tables are cut off: {cut}")
             for violation in Axe().run(page).response["violations"]:
                 nodes = [node["html"][:200] for node in violation["nodes"][:3]]

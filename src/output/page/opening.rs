@@ -34,12 +34,14 @@ pub(super) fn opening(study: &ResultSet, answer: &Answer, sentences: &Sentences,
 }
 
 fn table(Table { head, rows }: &Table) -> Markup {
+    // A phone has no room for these columns.
+    let is_minor = |name: &str| ["p50", "95 % sure", "clocks"].contains(&name) && name != head[0];
     html! {
         div.scroll tabindex="0" role="region" aria-label="Answer" {
             table {
-                thead { tr { @for name in head { @if name.is_empty() { td {} } @else { th scope="col" { (name) } } } } }
+                thead { tr { @for name in head { @if name.is_empty() { td {} } @else { th.minor[is_minor(name)] scope="col" { (name) } } } } }
                 tbody { @for row in rows { tr { @for (column, cell) in row.iter().enumerate() {
-                    @if column == 0 { th scope="row" { (cell) } } @else { td { (cell) } }
+                    @if column == 0 { th scope="row" { (cell) } } @else { td.minor[is_minor(&head[column])] { (cell) } }
                 } } } }
             }
         }
