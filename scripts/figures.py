@@ -30,10 +30,10 @@ from benchmarks import (
     confidence,
     fleet,
     floor,
+    heavy,
     java_client,
     kafka,
     many,
-    messages,
     pathway,
     plain_deltalake,
     python,
@@ -108,11 +108,14 @@ PARTS = {
     "catch-up": Part(
         catch_up.measure,
         {MEASUREMENTS: catch_up.render},
-        {"versions": 10_000, "minio_versions": 3_000, "large_files": 100},
-        {"versions": 50, "minio_versions": 50, "large_files": 3},
+        {"versions": 10_000, "minio_versions": 3_000},
+        {"versions": 50, "minio_versions": 50},
     ),
-    "messages": Part(
-        messages.measure, {MEASUREMENTS: messages.render}, {"lines": 4_000_000, "runs": 3}, {"lines": 10_000}
+    "heavy": Part(
+        heavy.measure,
+        {MEASUREMENTS: heavy.render},
+        {"megabytes": 4_000, "message_bytes": 1_000, "runs": 3},
+        {"megabytes": 100},
     ),
     "python": Part(
         python.measure,

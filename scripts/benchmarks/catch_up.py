@@ -2,15 +2,12 @@
 
 import asyncio
 import json
-import os
 import time
 
 from .markdown import goal, origin, table
-from .run import MINIO, Json, Run, check, within
+from .run import MINIO, Json, Run, check, plain_store, within
 
 IN_FLIGHT = 256
-# As many files of 4 MiB as a consumer has in flight by default.
-LARGE_IN_FLIGHT = 16
 READERS = {
     "receive": "consumer without a subscription",
     "exclusive": "`exclusive` subscription",
@@ -25,20 +22,9 @@ def preload(run: Run, name: str, versions: int) -> None:
     run.s3mq(f"preload --quiet --lake-path {name} --versions {versions}")
 
 
-def read_plainly(name: str, versions: int, in_flight: int) -> float:
+def read_plainly(name: str, versions: int) -> float:
     """The seconds that plain GETs of the entries and data files take, in any order and without decoding."""
-    # Imported here, so that the other parts need no package.
-    from obstore.store import S3Store
-
-    store = S3Store(
-        os.environ["MINIO_S3_BUCKET"],
-        prefix=name,
-        endpoint=os.environ["MINIO_S3_ENDPOINT"],
-        access_key_id=os.environ["MINIO_S3_ACCESS_KEY"],
-        secret_access_key=os.environ["MINIO_S3_SECRET_ACCESS_KEY"],
-        region="us-east-1",
-        client_options={"allow_http": True},
-    )
+    store = plain_store(name)
     unread = iter(range(1, versions + 1))
 
     async def reader() -> None:
@@ -50,16 +36,16 @@ def read_plainly(name: str, versions: int, in_flight: int) -> float:
                 await file.bytes_async()
 
     async def readers() -> None:
-        await asyncio.gather(*[reader() for _ in range(in_flight)])
+        await asyncio.gather(*[reader() for _ in range(IN_FLIGHT)])
 
     began = time.monotonic()
     asyncio.run(readers())
     return time.monotonic() - began
 
 
-def plain(name: str, versions: int, in_flight: int = IN_FLIGHT) -> float:
+def plain(name: str, versions: int) -> float:
     # The reader gets a process of its own, because this process's peak memory counts as that of its children too.
-    return float(within([], read_plainly, name, versions, in_flight))
+    return float(within([], read_plainly, name, versions))
 
 
 def read(run: Run, name: str, versions: int, reader: str) -> Json:
@@ -93,26 +79,12 @@ def small_files(run: Run) -> Json:
         return speeds(run, run["versions"])
 
 
-def large_files(run: Run) -> Json:
-    directory = f"--data-dir {run.scratch / 'large'}"
-    with run.serve(directory):
-        pace = f"--rate 40 --message-size 1MiB --commit-interval 100ms --messages {4 * run['large_files']}"
-        with run.start(f"producer --quiet --lake-path large {pace}") as producer:
-            producer.finish()
-    figures: Json = {"mb": sum(file.stat().st_size for file in (run.scratch / "large").rglob("*")) / 1e6}
-    with run.serve(f"{directory} {MODEL}"):
-        with run.start("consumer --quiet --lake-path large --start earliest --output-path /dev/null") as consumer:
-            figures["seconds"], _ = consumer.finish()
-        figures["plain_seconds"] = plain("large", consumer.event("consumed")["last_version"], LARGE_IN_FLIGHT)
-    return figures
-
-
 def measure(run: Run) -> Json:
-    return {"modelled": small_files(run), "minio": within([MINIO], on_minio, run), "large": large_files(run)}
+    return {"modelled": small_files(run), "minio": within([MINIO], on_minio, run)}
 
 
 def render(document: Json) -> list[str]:
-    stores, large = [document["modelled"], document["minio"]], document["large"]
+    stores = [document["modelled"], document["minio"]]
 
     def row(reader: str, label: str) -> list[str]:
         rates, plain_rates = ([store[name]["versions_per_second"] for store in stores] for name in (reader, "plain"))
@@ -122,14 +94,7 @@ def render(document: Json) -> list[str]:
 
     columns = ["reader", "versions/s on modelled S3 Standard", "versions/s on MinIO", "peak memory", "goal"]
     sizes = f"{document['versions']:,} versions on modelled S3 Standard, and {document['minio_versions']:,} on MinIO"
-    ours, theirs = (large["mb"] / large[name] for name in ("seconds", "plain_seconds"))
-    large_backlog = (
-        f"With large data files, the bytes set the pace. On modelled S3 Standard, a consumer read {large['mb']:.0f} MB "
-        f"in files of 4 MiB at {ours:.0f} MB/s. The plain reader, with {LARGE_IN_FLIGHT} GETs at a time, reached "
-        f"{theirs:.0f} MB/s."
-    )
     return [
         table(columns, (row(*reader) for reader in (READERS | {"plain": "plain reader"}).items())),
         origin(document, f". The backlog had {sizes}"),
-        large_backlog,
     ]

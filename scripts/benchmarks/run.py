@@ -152,6 +152,23 @@ class Run:
                 yield server
 
 
+def plain_store(prefix: str) -> Any:
+    """A client for plain requests to the store that the environment names."""
+    # Imported here, so that the other parts need no package.
+    from obstore.store import S3Store
+
+    return S3Store(
+        os.environ["MINIO_S3_BUCKET"],
+        prefix=prefix,
+        endpoint=os.environ["MINIO_S3_ENDPOINT"],
+        access_key_id=os.environ["MINIO_S3_ACCESS_KEY"],
+        secret_access_key=os.environ["MINIO_S3_SECRET_ACCESS_KEY"],
+        region="us-east-1",
+        unsigned_payload=True,
+        client_options={"allow_http": True},
+    )
+
+
 def read_result(directory: Path, rate: float) -> Json:
     return json.loads((directory / f"{rate:.0f}.json").read_text())["result"]
 
