@@ -32,6 +32,7 @@ step env S3MQ_TEST_PYTHON="$python" cargo test-quick --test system a_round_that_
 step cargo test-quick -p s3mq-layers -p timezones -- --include-ignored
 cargo build --release -p s3mq -p timezones
 step on_seaweedfs
+for store in ceph versitygw; do step scripts/with-store.sh $store scripts/try-store.sh "${CARGO_TARGET_DIR:-target}/release/s3mq"; done
 chaos() { step "$python" scripts/chaos.py --seed "$seed" --rounds 20 --store both "$@"; }
 chaos
 chaos --together
