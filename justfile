@@ -38,6 +38,14 @@ soak seed="" older="":
 try-install:
     scripts/try-install.sh
 
+# Build for Linux on Arm, and run a bench and subscriptions under qemu
+arm:
+    scripts/cross.sh linux
+
+# Check the types of the workspace for macOS on Arm
+check-macos:
+    scripts/cross.sh macos
+
 # Formatting, clippy, rustdoc, ruff and mypy, with warnings denied
 lint:
     cargo fmt --all --check
