@@ -77,7 +77,7 @@ unittest.TestCase().assertRaises(CommitFailedError, earlier.delete, "customer = 
 
 async fn the_procedure_of_the_manual_leaves_no_copy(store: &TestStore) {
     let lake = &lake(store, "erasing");
-    let page = for_table(include_str!("../../../../docs/operating.md"), store, lake).replace("c17", PERSON);
+    let page = for_table(include_str!("../../../../examples/erasing.md"), store, lake).replace("c17", PERSON);
     let blocks: Vec<_> = page.split("```").filter_map(|block| block.strip_prefix("python")).collect();
     let [prepare, delete, by_key, by_content, vacuum] = blocks[..] else { panic!("{blocks:?}") };
     let python = |script: &[&str]| run_python(store, &prefix(lake), &script.concat());
