@@ -28,7 +28,7 @@ impl S3 {
         Self { model: Some(Model::built_in(name).unwrap().expect("no such store model")), ..self }
     }
 
-    /// Adds a fault rule, written as the keys of a `[[rule]]` in docs/simulating.md. Its times count from the start of the
+    /// Adds a fault rule, written as the keys of a `[[rule]]` in crates/server/reference.md. Its times count from the start of the
     /// store.
     #[must_use]
     pub fn rule(mut self, rule: &str) -> Self {

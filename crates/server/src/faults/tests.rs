@@ -256,12 +256,12 @@ fn a_key_is_hidden_as_often_as_asked_and_only_where_it_was_there() {
     assert_eq!(counts(&plan), [(9, 3)]);
 }
 
-/// The files of `examples/faults` and what `docs/simulating.md` shows.
+/// The files of `examples/faults` and what `crates/server/reference.md` shows.
 #[test]
 fn every_example_is_a_fault_file() {
     let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let page = std::fs::read_to_string(root.join("docs/simulating.md")).unwrap();
-    let (_, section) = page.split_once("\n## Faults\n").unwrap();
+    let page = std::fs::read_to_string(root.join("crates/server/reference.md")).unwrap();
+    let (section, _) = page.split_once("\n## Writing your own model\n").unwrap();
     let blocks: Vec<_> =
         section.split("```toml\n").skip(1).map(|rest| rest.split("```").next().unwrap()).collect();
     assert!(blocks.len() > 2, "the page has other marks than this test looks for");
@@ -279,8 +279,8 @@ fn every_example_is_a_fault_file() {
 /// The page names each action and each of their values.
 #[test]
 fn the_docs_list_every_action_and_key() {
-    let page = include_str!("../../../../docs/simulating.md");
+    let page = include_str!("../../reference.md");
     for name in super::rules::words() {
-        assert!(page.contains(&format!("`{name}`")), "docs/simulating.md does not speak of `{name}`");
+        assert!(page.contains(&format!("`{name}`")), "crates/server/reference.md does not speak of `{name}`");
     }
 }

@@ -328,7 +328,7 @@ mod tests {
     /// The documentation has every figure of each built-in model, in the section named after the model.
     #[test]
     fn every_built_in_model_is_sound_and_every_figure_of_it_is_in_the_documentation() {
-        let documentation = include_str!("../../../../docs/simulating.md");
+        let documentation = include_str!("../../reference.md");
         for name in Model::built_in_names() {
             let model = Model::built_in(name).unwrap().unwrap();
             assert_eq!((model.name(), model.seed()), (name, 1));
