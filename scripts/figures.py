@@ -80,31 +80,31 @@ PARTS = {
     ),
     "capacity-minio": Part(
         partial(beside_kafka.capacity, "delta"),
-        {MEASUREMENTS: beside_kafka.render_minio_capacity},
+        {BENCHMARKS: beside_kafka.render_minio_capacity},
         SEARCH,
         servers=(MINIO,),
     ),
     "capacity-kafka": Part(
         beside_kafka.kafka_capacity,
-        {MEASUREMENTS: beside_kafka.render_kafka_capacity},
+        {BENCHMARKS: beside_kafka.render_kafka_capacity},
         SEARCH | {"messages": 8_000_000},
         {"messages": 10_000},
         servers=(KAFKA,),
     ),
     "sample": Part(small.sample, {README: small.render_sample}, {"seconds": 30}),
     "models": Part(small.models, {MEASUREMENTS: small.render_models}, {"seconds": 30}, includes=("sample",)),
-    "deltalake": Part(plain_deltalake.measure, {MEASUREMENTS: plain_deltalake.render}, {"seconds": 20}),
+    "deltalake": Part(plain_deltalake.measure, {BENCHMARKS: plain_deltalake.render}, {"seconds": 20}),
     "pathway": Part(
-        pathway.measure, {MEASUREMENTS: pathway.render}, {"seconds": 60, "whole_range": False}, servers=(MINIO,)
+        pathway.measure, {BENCHMARKS: pathway.render}, {"seconds": 60, "whole_range": False}, servers=(MINIO,)
     ),
     "floor": Part(
         floor.measure,
-        {MEASUREMENTS: floor.render},
+        {BENCHMARKS: floor.render},
         {"seconds": P99_SECONDS, "runs": 1, "nodes": [1, 4], "beside": ""},
         {"nodes": [1]},
     ),
-    "many": Part(many.measure, {MEASUREMENTS: many.render}, {"seconds": 30, "producers": [4, 16]}, {"producers": [2]}),
-    "subscriptions": Part(subscriptions.measure, {MEASUREMENTS: subscriptions.render}, {"seconds": 10}),
+    "many": Part(many.measure, {BENCHMARKS: many.render}, {"seconds": 30, "producers": [4, 16]}, {"producers": [2]}),
+    "subscriptions": Part(subscriptions.measure, {BENCHMARKS: subscriptions.render}, {"seconds": 10}),
     "catch-up": Part(
         catch_up.measure,
         {MEASUREMENTS: catch_up.render},
@@ -126,13 +126,13 @@ PARTS = {
     ),
     "rows": Part(
         rows.measure,
-        {MEASUREMENTS: rows.render},
+        {BENCHMARKS: rows.render},
         {"seconds": 8, "runs": 3, "messages": 1_000_000, "versions": 2_000, "wheel": "", "only": [*rows.WORKS]},
         {"messages": 5_000, "versions": 1_000},
         servers=(MINIO,),
     ),
     "java-client": Part(
-        java_client.measure, {MEASUREMENTS: java_client.render}, {"seconds": P99_SECONDS}, servers=(KAFKA,)
+        java_client.measure, {BENCHMARKS: java_client.render}, {"seconds": P99_SECONDS}, servers=(KAFKA,)
     ),
     "layers": Part(small.layers, {}, {"seconds": 1, "rounds": 6}),
     "calibration": Part(calibration.measure, {BENCHMARKS: calibration.render}, {"seconds": 4, "repeats": 2}),
