@@ -76,7 +76,6 @@ PARTS = {
         {README: beside_kafka.render_headline, MEASUREMENTS: beside_kafka.render_runs},
         {"seconds": P99_SECONDS, "runs": 3},
         servers=(MINIO, KAFKA),
-        includes=("capacity-minio", "capacity-kafka"),
     ),
     "capacity-minio": Part(
         partial(beside_kafka.capacity, "delta"),
@@ -114,8 +113,8 @@ PARTS = {
     "heavy": Part(
         heavy.measure,
         {MEASUREMENTS: heavy.render},
-        {"megabytes": 4_000, "message_bytes": 1_000, "runs": 3},
-        {"megabytes": 100},
+        {"megabytes": 3_000, "minio_megabytes": 500, "message_bytes": 1_000, "runs": 3},
+        {"megabytes": 100, "minio_megabytes": 100},
     ),
     "python": Part(
         python.measure,
@@ -138,7 +137,7 @@ PARTS = {
     "calibration": Part(calibration.measure, {BENCHMARKS: calibration.render}, {"seconds": 4, "repeats": 2}),
     "kafka": Part(kafka.measure, {BENCHMARKS: kafka.render}, servers=(KAFKA,)),
     "fleet": Part(fleet.measure, {BENCHMARKS: fleet.render}, {"seconds": 5, "runs": 3}, {"seconds": 3}),
-    "bills": Part(bills.measure, {README: bills.render, MEASUREMENTS: bills.render_command}),
+    "bills": Part(bills.measure, {README: bills.render_headline, MEASUREMENTS: bills.render}),
     "picture": Part(small.picture, {README: small.render_picture}),
     "code-cost": Part(code_cost.measure, {BENCHMARKS: code_cost.render}, {"batches": 20, "runs": 3}, {"batches": 2}),
     "confidence": Part(confidence.measure, {BENCHMARKS: confidence.render}),

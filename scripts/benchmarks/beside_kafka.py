@@ -10,7 +10,7 @@ from statistics import median
 
 from . import kafka_tools
 from .kafka import kafka_version
-from .markdown import NO_FIGURE, PERCENTILES, command, goal, ms, origin, percentiles, release, runs_of, table, thousands
+from .markdown import PERCENTILES, command, goal, ms, origin, percentiles, runs_of, table, thousands
 from .run import ROOT, SCRIPTS, Json, Run, check, latency, output, read_result, unless_failed, verdict
 
 KEPT = ROOT / "benchmark-results"
@@ -109,18 +109,12 @@ def render_headline(document: Json) -> list[str]:
     rows, remarks = [], []
     for side in SIDES.values():
         runs = [one for one in document["rows"] if one["side"] == side]
-        search = document.get(f"capacity-{side.lower()}")
-        rows.append([side, *median_percentiles(runs), highest_rate(search) if search else NO_FIGURE])
+        rows.append([side, *median_percentiles(runs)])
         doubts = Counter(one["verdict"] for one in runs if one["verdict"] != "sustained")
         remarks += [f"The verdict was {doubt} in {times} of {side}'s runs." for doubt, times in doubts.items()]
-        if search and release(search) != release(document):
-            remarks.append(f"{side}'s capacity was measured on {search['machine']}, with {release(search)}.")
-        if search and search.get("tools"):
-            best = thousands(max(one["rate"] for one in search["tools"]))
-            remarks.append(f"With no limit on latency, Kafka's own tools carried {best} messages a second.")
     method = f"Each latency is {runs_of(document['runs'])} of {document['seconds']} s at {RATE:,} messages a second."
     return [
-        table(["", *PERCENTILES, f"highest rate with p99 under {LIMIT_MS} ms, messages/s"], rows),
+        table(["", *PERCENTILES], rows),
         " ".join([method, *remarks, origin(document)]),
     ]
 

@@ -6,8 +6,8 @@ from .markdown import command, release, table
 from .run import Json, Run
 
 MESSAGE_BYTES = 1000
-# At 100,000, `plan` warns that a consumer can't keep up.
-RATES = (100, 1_000, 10_000, 50_000)
+RATES = (100, 1_000, 10_000, 50_000, 200_000)
+HEADLINE_RATES = (100, 50_000)
 # The latencies that one can afford. As in `plan`, the store gets STORE_MS of them, and the commit interval the rest.
 LATENCIES_MS, STORE_MS = (600, 1_000, 5_000), 500
 TOPIC = (
@@ -21,6 +21,7 @@ KAFKAS = {"on EC2": 'rules = "ec2"', "on MSK, fetching from followers": 'rules =
 USUAL_RATE, USUAL_MS = 10_000, 1_000
 CHANGES = {
     "30 producers instead of three": "--producers 30",
+    "six consumers in each group": f"{PRODUCERS} --consumers 6 --subscription-type key_shared --keys 1000",
     "10 MB/s before a compression of 4 to 1": f"{PRODUCERS} --compression-ratio 4 --data-compression zstd",
 }
 # docs/cost.md has the source.
@@ -99,6 +100,7 @@ def render(document: Json) -> list[str]:
         table(["$ a month", *s3, f"S3 Express, {usual}", *kafka], map(rate_cells, document["rows"])),
         f"One different assumption can change the winner. At {USUAL_RATE * MESSAGE_BYTES / 1e6:g} MB/s:",
         table(["$ a month", f"S3, {usual}", *kafka], changes),
+        *render_command(document),
     ]
 
 
@@ -106,3 +108,18 @@ def render_command(document: Json) -> list[str]:
     cell = f"{USUAL_RATE * MESSAGE_BYTES / 1e6:g} MB/s with a latency of up to {USUAL_MS / 1e3:g} s"
     caption = f"The bills were calculated with {release(document)}. This command gives the bill for {cell}:"
     return [caption, command(document["arguments"])]
+
+
+def render_headline(document: Json) -> list[str]:
+    rows = [
+        [
+            f"{row['bytes_per_second'] / 1e6:g} MB/s",
+            f"${dollars(row['s3_by_latency_ms'][str(USUAL_MS)])}",
+            " to ".join(f"${dollars(usd)}" for usd in sorted(row["kafka"].values())),
+        ]
+        for row in document["rows"]
+        if row["bytes_per_second"] / MESSAGE_BYTES in HEADLINE_RATES
+    ]
+    return [
+        table(["after compression", "S3 through a VPC endpoint, a month", "Kafka's disks and traffic, a month"], rows)
+    ]

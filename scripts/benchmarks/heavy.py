@@ -3,8 +3,10 @@
 import asyncio
 import os
 import subprocess
+import sys
 import time
 from collections.abc import Awaitable, Callable
+from dataclasses import replace
 from statistics import median
 
 from .markdown import origin, runs_of, table
@@ -75,30 +77,36 @@ def bench(run: Run, offered: float) -> Json:
 def one_round(run: Run) -> Json:
     # The plain requests get a process of their own, because this process's peak memory counts as its children's too.
     plain = within([], plain_requests, run["megabytes"])
+    # The input must come from memory, and not from the disk.
+    subprocess.run(["cat", run.scratch / "lines"], stdout=subprocess.DEVNULL, check=True)
     ours = {command: piped(run, command) for command in COMMANDS if command != "bench"}
     run.s3mq("clean --lake-path heavy --yes")
     ours["bench"] = bench(run, plain["both"])
+    print(plain, ours, file=sys.stderr)
     return {command: figures | {"plain": plain[COMMANDS[command]]} for command, figures in ours.items()}
 
 
 def on_store(run: Run) -> Json:
+    size = run["message_bytes"]
+    with (run.scratch / "lines").open("wb") as lines:
+        lines.writelines(b"%0*d\n" % (size, number) for number in range(run["megabytes"] * 10**6 // size))
+        os.fsync(lines)
     rounds = [one_round(run) for _ in range(run["runs"])]
     return {
-        command: {name: (max if name == "peak_mb" else median)([one[command][name] for one in rounds]) for name in first}
+        command: {
+            name: (max if name == "peak_mb" else median)([one[command][name] for one in rounds]) for name in first
+        }
         for command, first in rounds[0].items()
     }
 
 
 def measure(run: Run) -> Json:
-    size = run["message_bytes"]
-    with (run.scratch / "lines").open("wb") as lines:
-        lines.writelines(b"%0*d\n" % (size, number) for number in range(run["megabytes"] * 10**6 // size))
-        os.fsync(lines)
     with run.serve("--store-model s3-standard"):
         # The server is slow while it touches its memory for the first time.
         within([], plain_requests, run["megabytes"])
         modelled = on_store(run)
-    return {"modelled": modelled, "minio": within([MINIO], on_store, run)}
+    smaller = replace(run, settings=run.settings | {"megabytes": run["minio_megabytes"]})
+    return {"modelled": modelled, "minio": within([MINIO], on_store, smaller)}
 
 
 def render(document: Json) -> list[str]:
@@ -107,8 +115,9 @@ def render(document: Json) -> list[str]:
         return [STORES[store], f"`{command}`", f"{speed:,.0f}", f"{plain:,.0f}", f"{peak_mb:.0f} MB"]
 
     columns = ["store", "command", "s3mq, MB/s", "plain requests, MB/s", "peak memory"]
-    sizes = f"{document['megabytes']:,} MB in messages of {document['message_bytes']:,} bytes"
+    size = document["message_bytes"]
+    sizes = f"{document['megabytes']:,} MB on modelled S3 and {document['minio_megabytes']:,} MB on MinIO"
     return [
         table(columns, (row(store, command) for store in STORES for command in COMMANDS)),
-        origin(document, f". Each speed is {runs_of(document['runs'])} with {sizes}"),
+        origin(document, f". Each speed is {runs_of(document['runs'])} with {sizes}, in messages of {size:,} bytes"),
     ]
