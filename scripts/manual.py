@@ -29,6 +29,14 @@ CODE_BLOCK = re.compile(r"^ *```(\w*)[^\n]*\n(.*?)^ *```$", re.DOTALL | re.MULTI
 STEP = re.compile(r"^\$ ((?:.*\\\n)*(?:.*<< ?'?EOF.*\n(?:.*\n)*?EOF|.*)\n)((?:(?!\$ ).*\n)*)", re.MULTILINE)
 END_OF_STEP = "the step ended with exit code"
 TIMEOUT_SECONDS = 600
+# A newcomer reads these pages in this order, so their examples share a store and a directory.
+GUIDE = [ROOT / page for page in ("README.md", "docs/how-it-works.md", "docs/deciding.md")]
+FIRST_PATH = [*GUIDE, *(ROOT / "docs" / f"{page}.md" for page in ("messages", "subscriptions", "operating"))]
+SHORT_RUNS = {
+    "check": "--round-trips 1",
+    "bench": "--duration 3s",
+    "tune": "--duration 3s --max-seconds 3s --commit-intervals 500",
+}
 
 
 def sources() -> list[Path]:
@@ -122,8 +130,24 @@ def has_lines(printed: str, shown: str) -> bool:
     return all(any(re.fullmatch(pattern, line.strip()) for line in lines) for pattern in patterns)
 
 
+def shortened(code: str) -> Iterator[str]:
+    """The long commands of a block, for seconds and without Kafka. So short a run may miss its objective."""
+    for name, flags in re.findall(rf"^s3mq ({'|'.join(SHORT_RUNS)})([^#\n]*)", code.replace("\\\n", " "), re.MULTILINE):
+        kept = re.sub(r"--(duration|commit-intervals|transport|kafka-bootstrap) \S+", "", flags)
+        yield f"s3mq {name} {kept} {SHORT_RUNS[name]} || [ $? = 4 ]\n"
+
+
+def steps_of(page: Path) -> Iterator[tuple[str, str]]:
+    """Each command of a page, with the output that the page shows."""
+    for language, code in CODE_BLOCK.findall(page.read_text()):
+        if language == "console":
+            yield from STEP.findall(dedent(code))
+        elif language == "sh" and page in GUIDE:
+            yield from ((command, "") for command in shortened(code))
+
+
 def failed_examples(page: Path, binary: Path) -> Iterator[str]:
-    steps = STEP.findall("".join(blocks(page, "console")))
+    steps = [step for one in (FIRST_PATH if page == FIRST_PATH[0] else [page]) for step in steps_of(one)]
     if any("$KAFKA_BOOTSTRAP" in command for command, _ in steps) and "KAFKA_BOOTSTRAP" not in os.environ:
         print(f"{page.name}: its examples are skipped; run them under scripts/with-kafka.sh")
         return
@@ -135,11 +159,12 @@ def failed_examples(page: Path, binary: Path) -> Iterator[str]:
         yield f"this command didn't end: {steps[len(results)][0]}"
 
 
-def problems(file: Path, binary: Path | None) -> Iterator[str]:
+def problems(file: Path, binary: Path | None, files: list[Path]) -> Iterator[str]:
     yield from broken_links(file)
     if binary and file.suffix == ".md":
         yield from unknown_commands(file, binary)
-        yield from failed_examples(file, binary)
+        if file not in FIRST_PATH[1:] or FIRST_PATH[0] not in files:
+            yield from failed_examples(file, binary)
 
 
 def main() -> None:
@@ -150,9 +175,8 @@ def main() -> None:
     binary = options.binary and Path(options.binary).absolute()
     if binary and binary.name != "s3mq":
         parser.error("the examples call `s3mq`: give --binary a file of that name")
-    found = [
-        f"{os.path.relpath(file)}: {text}" for file in options.files or sources() for text in problems(file, binary)
-    ]
+    files = [file.resolve() for file in options.files] or sources()
+    found = [f"{os.path.relpath(file)}: {text}" for file in files for text in problems(file, binary, files)]
     sys.exit("\n".join(dict.fromkeys(found)) or None)
 
 
