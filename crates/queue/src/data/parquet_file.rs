@@ -6,6 +6,7 @@ mod encode;
 mod guard;
 mod legacy_calendar;
 mod merge;
+mod one_page;
 mod read_rows;
 mod statistics;
 mod write_rows;

@@ -6,12 +6,17 @@ use std::ops::Range;
 use bytes::Bytes;
 use parquet::arrow::ArrowWriter;
 use parquet::file::metadata::{FileMetaData, KeyValue};
+use parquet::file::writer::SerializedFileWriter;
 
 const KEY: &str = "s3mq.crc32";
 const DIGITS: usize = 8;
 
 /// Ends a file, with its checksum. The writer's `created_by` must be [`super::CREATED_BY`].
-pub(crate) fn finish(mut writer: ArrowWriter<Vec<u8>>) -> parquet::errors::Result<Bytes> {
+pub(crate) fn finish(writer: ArrowWriter<Vec<u8>>) -> parquet::errors::Result<Bytes> {
+    finish_file(writer.into_serialized_writer()?.0)
+}
+
+pub(super) fn finish_file(mut writer: SerializedFileWriter<Vec<u8>>) -> parquet::errors::Result<Bytes> {
     writer.append_key_value_metadata(KeyValue::new(KEY.to_owned(), "0".repeat(DIGITS)));
     let mut file = writer.into_inner()?;
     if let Some((place, checksum)) = calculate(&file) {

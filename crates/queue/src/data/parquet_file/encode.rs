@@ -14,7 +14,7 @@ use parquet::schema::types::ColumnPath;
 use serde::{Deserialize, Serialize};
 
 use super::write_rows::RowWriter;
-use super::{CREATED_BY, DATA_BYTES, Encoded, HANDED_OVER, checksum};
+use super::{CREATED_BY, DATA_BYTES, Encoded, HANDED_OVER, checksum, one_page};
 use crate::data::batch::{Batch, Content};
 use crate::data::columns::{DATA, DUE_US, KEY, PRODUCER, SEQ};
 use crate::data::stamps::write_runs;
@@ -73,6 +73,8 @@ impl From<DataEncoding> for DataFormat {
 
 /// The Parquet crate's default limit for the size of a page, in bytes.
 const PAGE_BYTES: usize = 1 << 20;
+/// Other readers hold a whole page in memory.
+const MAX_ONE_PAGE_BYTES: usize = 16 << 20;
 /// The Parquet crate's default write batch size, in rows. With large messages, it makes pages larger than [`PAGE_BYTES`].
 const MIN_WRITE_ROWS: usize = 1024;
 
@@ -177,6 +179,9 @@ pub(crate) fn encode(
         // This declares columns without nulls as non-nullable.
         let rows = RecordBatch::try_from_iter(columns.into_iter().chain(keys).chain(due_us))?;
         let mut writer = ArrowWriter::try_new_with_options(file, rows.schema(), options)?;
+        if format == DataFormat::default() && (PAGE_BYTES..=MAX_ONE_PAGE_BYTES).contains(&payload_bytes) {
+            return one_page::write(writer, &rows).map(Encoded::from);
+        }
         writer.write(&rows)?;
         checksum::finish(writer).map(Encoded::from)
     };

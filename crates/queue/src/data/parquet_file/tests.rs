@@ -386,3 +386,17 @@ fn a_footer_may_declare_a_list_with_another_width_of_integers() {
     file[at] = 0x24;
     assert_eq!(open(file.into(), Some(6)).map(|opened| opened.rows()), Ok(6));
 }
+
+#[test]
+fn a_file_of_one_large_page_decodes_to_the_same() {
+    for (count, longest) in [(200_000, 20), (300, 20_000), (2, 3_000_000)] {
+        let sent = Vec::from_iter((0..count).map(|number: usize| {
+            Vec::from_iter((0..number * 1_999_993 % longest).map(|at| (number + at) as u8))
+        }));
+        let mut batch = Batch::default();
+        sent.iter().for_each(|message| batch.push_keyed((!message.is_empty()).then_some("key"), message));
+        assert!(batch.bytes() > 1 << 20);
+        let file = encode(batch, 1, 0, DataFormat::default()).unwrap();
+        assert!(messages(&decode(file, Some(count as u64)).unwrap()) == sent);
+    }
+}

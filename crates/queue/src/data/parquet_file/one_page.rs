@@ -1,0 +1,132 @@
+//! Writes the messages of a large, uncompressed file straight into it, as one page. The Parquet crate's writer would copy
+//! them four times, and its reader would move them whenever a further page outgrows its buffer.
+
+use std::io::{self, Read};
+
+use arrow_array::cast::AsArray;
+use arrow_array::{Array, BinaryArray, RecordBatch};
+use bytes::Bytes;
+use parquet::arrow::ArrowWriter;
+use parquet::arrow::arrow_writer::compute_leaves;
+use parquet::basic::Encoding;
+use parquet::column::writer::ColumnCloseResult;
+use parquet::errors::{ParquetError, Result};
+use parquet::file::metadata::ColumnChunkMetaData;
+use parquet::file::reader::{ChunkReader, Length};
+
+use super::checksum;
+
+/// Writes and ends a file. The first column of `rows` has the messages, without nulls.
+pub(super) fn write(writer: ArrowWriter<Vec<u8>>, rows: &RecordBatch) -> Result<Bytes> {
+    let (mut file, factory) = writer.into_serialized_writer()?;
+    let page = Page::new(rows.column(0).as_binary().clone());
+    let metadata = ColumnChunkMetaData::builder(file.schema_descr().column(0))
+        .set_encodings(vec![Encoding::PLAIN, Encoding::RLE])
+        .set_num_values(rows.num_rows() as i64)
+        .set_total_compressed_size(page.len() as i64)
+        .set_total_uncompressed_size(page.len() as i64)
+        .build()?;
+    let written = ColumnCloseResult {
+        bytes_written: page.len(),
+        rows_written: rows.num_rows() as u64,
+        metadata,
+        bloom_filter: None,
+        column_index: None,
+        offset_index: None,
+    };
+    let mut group = file.next_row_group()?;
+    group.append_column(&page, written)?;
+    for (index, mut column) in factory.create_column_writers(0)?.into_iter().enumerate().skip(1) {
+        compute_leaves(rows.schema().field(index), rows.column(index))?
+            .iter()
+            .try_for_each(|leaf| column.write(leaf))?;
+        column.close()?.append_to_row_group(&mut group)?;
+    }
+    group.close()?;
+    checksum::finish_file(file)
+}
+
+/// The bytes of a data page in the encoding PLAIN: a header, and each message after its length.
+#[derive(Clone)]
+struct Page {
+    header: Vec<u8>,
+    messages: BinaryArray,
+    /// The next message to read, and how many of its bytes were read, including those of its length.
+    next: usize,
+    offset: usize,
+}
+
+impl Page {
+    fn new(messages: BinaryArray) -> Self {
+        // Thrift's compact protocol: the marks of a next field that is an i32, and of the struct two fields on.
+        const I32: u8 = 0x15;
+        const DATA_PAGE_HEADER: u8 = 0x2c;
+        const DATA_PAGE: usize = 0;
+        const PLAIN: usize = 0;
+        const RLE: usize = 3;
+        let field = |number: usize| {
+            let sevens = std::iter::successors(Some(2 * number), |rest| (*rest >= 0x80).then_some(rest >> 7));
+            [I32]
+                .into_iter()
+                .chain(sevens.map(|rest| if rest < 0x80 { rest as u8 } else { rest as u8 | 0x80 }))
+        };
+        let bytes = body_bytes(&messages);
+        let mut header = Vec::from_iter([DATA_PAGE, bytes, bytes].into_iter().flat_map(field));
+        header.push(DATA_PAGE_HEADER);
+        header.extend([messages.len(), PLAIN, RLE, RLE].into_iter().flat_map(field));
+        // The ends of both structs.
+        header.extend([0, 0]);
+        Self { header, messages, next: 0, offset: 0 }
+    }
+}
+
+fn body_bytes(messages: &BinaryArray) -> usize {
+    messages.values().len() + size_of::<u32>() * messages.len()
+}
+
+/// Reads what follows the header.
+impl Read for Page {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let mut filled = 0;
+        while filled < buffer.len() && self.next < self.messages.len() {
+            let (message, room) = (self.messages.value(self.next), &mut buffer[filled..]);
+            let length = (message.len() as u32).to_le_bytes();
+            let whole = length.len() + message.len();
+            let count = match self.offset {
+                0 if whole <= room.len() => {
+                    room[..4].copy_from_slice(&length);
+                    room[4..whole].copy_from_slice(message);
+                    whole
+                }
+                ..4 => (&length[self.offset..]).read(room)?,
+                _ => (&message[self.offset - 4..]).read(room)?,
+            };
+            (filled, self.offset) = (filled + count, self.offset + count);
+            if self.offset == whole {
+                (self.next, self.offset) = (self.next + 1, 0);
+            }
+        }
+        Ok(filled)
+    }
+}
+
+impl Length for Page {
+    fn len(&self) -> u64 {
+        (self.header.len() + body_bytes(&self.messages)) as u64
+    }
+}
+
+impl ChunkReader for Page {
+    type T = io::Chain<io::Cursor<Vec<u8>>, Self>;
+
+    fn get_read(&self, start: u64) -> Result<Self::T> {
+        let mut bytes = io::Cursor::new(self.header.clone()).chain(self.clone());
+        io::copy(&mut bytes.by_ref().take(start), &mut io::sink())?;
+        Ok(bytes)
+    }
+
+    fn get_bytes(&self, start: u64, length: usize) -> Result<Bytes> {
+        let mut bytes = vec![0; length];
+        self.get_read(start)?.read_exact(&mut bytes).map(|()| bytes.into()).map_err(ParquetError::from)
+    }
+}
