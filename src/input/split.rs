@@ -103,18 +103,34 @@ impl Splitter {
         chunk: &[u8],
         mut take: impl FnMut(&[u8]) -> Result<(), String>,
     ) -> io::Result<()> {
+        self.recent_blanks.clear();
+        // Only the first and the last line of a chunk are copied.
+        let (head, rest) = match (self.format, memchr(b'\n', chunk)) {
+            (PayloadFormat::Lines, Some(at)) => chunk.split_at(at + 1),
+            _ => (chunk, &[][..]),
+        };
         let mut buffer = std::mem::take(&mut self.pending);
         let searched = buffer.len();
-        self.recent_blanks.clear();
-        buffer.extend_from_slice(chunk);
-        let (unit, used) = match self.format {
-            PayloadFormat::Lines => ("line", self.lines(&buffer, searched, chunk.is_empty(), &mut take)),
-            PayloadFormat::LengthPrefixed => ("record", self.prefixed(&buffer, chunk.is_empty(), &mut take)),
-        };
-        let number = self.records + self.blank_lines + 1;
-        buffer.drain(..used.map_err(|problem| invalid(format!("{unit} {number} {problem}")))?);
+        buffer.extend_from_slice(head);
+        buffer.drain(..self.whole_records(&buffer, searched, chunk.is_empty(), &mut take)?);
+        buffer.extend_from_slice(&rest[self.whole_records(rest, 0, false, &mut take)?..]);
         self.pending = buffer;
         Ok(())
+    }
+
+    /// Takes the whole records of `buffer`, and returns their length.
+    fn whole_records(
+        &mut self,
+        buffer: &[u8],
+        searched: usize,
+        is_last: bool,
+        take: &mut impl FnMut(&[u8]) -> Result<(), String>,
+    ) -> io::Result<usize> {
+        let (unit, used) = match self.format {
+            PayloadFormat::Lines => ("line", self.lines(buffer, searched, is_last, take)),
+            PayloadFormat::LengthPrefixed => ("record", self.prefixed(buffer, is_last, take)),
+        };
+        used.map_err(|problem| invalid(format!("{unit} {} {problem}", self.records + self.blank_lines + 1)))
     }
 
     /// Takes the whole lines of `buffer`, and returns their length. There is no line feed before `end`.
