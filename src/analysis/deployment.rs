@@ -243,10 +243,22 @@ impl Deployment {
         let early = (least.files.objects / f64::from(self.producers) - intervals).max(0.0);
         let misses = (MISSES_AN_INTERVAL * intervals + MISSES_AN_EARLY_COMMIT * early) * followers;
         let mut most = least;
+        most.loads.commits.puts += self.lost_commits(&least);
         most.loads.commits.gets *= 1.0 + PRODUCER_MISSES;
         most.loads.finding_commits.gets += misses.max(self.idle_polls());
         most.loads.finding_commits.lists += followers / IDLE_LIST_INTERVAL.as_secs_f64();
         most
+    }
+
+    /// The commit PUTs a second that may lose their version. Producers avoid each other by ending an interval up to a tenth
+    /// later, but their batches can get full at the same moment. Each producer then loses to all that came before it.
+    fn lost_commits(&self, least: &Traffic) -> f64 {
+        /// What a racing producer sends in a second on modelled S3 Standard. Further files share its commits.
+        const MAX_PUTS: f64 = 8.0;
+        let (producers, commits) = (f64::from(self.producers), least.entries.objects);
+        let gets_full = 1.1 * least.messages * self.commit_seconds / producers > self.messages_a_full_file;
+        let lost = (commits * self.other_producers() / 2.0).min(MAX_PUTS * producers - commits).max(0.0);
+        if gets_full && !self.is_group { lost } else { 0.0 }
     }
 
     /// The least traffic at `rate`, with messages that take as much room in a data file as those of `sample`.
@@ -330,6 +342,19 @@ mod tests {
                 [average.parse().unwrap(), step.rate].map(|rate| deployment.steady_files_and_commits(rate));
             let shares = [0, 1].map(|count| (lower[count] / ran[count] * 1e3).round() / 1e3);
             assert_eq!(shares, expected, "{average}, {flags}");
+        }
+    }
+
+    #[test]
+    fn producers_with_full_batches_may_lose_commits() {
+        for (flags, rate, lost) in
+            [("--producers 3", "10000", 0.0), ("--producers 3", "50000", 6.0), ("", "50000", 0.0)]
+        {
+            let deployment = Deployment::new(&info_of(&format!(
+                "--message-size 1000 --autocommit-duration-ms 500 {flags}"
+            )));
+            let least = deployment.least_traffic_at(rate.parse().unwrap(), &Traffic::default());
+            assert_eq!(deployment.lost_commits(&least), lost, "{rate}/s {flags}");
         }
     }
 }
