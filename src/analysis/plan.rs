@@ -82,7 +82,7 @@ pub(crate) struct Replay {
 impl Replay {
     /// What a consumer is assumed to reach while it reads ahead. docs/cost.md has the reasons.
     pub(crate) const GETS_PER_SECOND: f64 = 2_000.0;
-    pub(crate) const BYTES_PER_SECOND: f64 = 100e6;
+    pub(crate) const BYTES_PER_SECOND: f64 = 500e6;
 
     /// `written` is what the producers of all `tables` write in a second.
     fn new(written: Stored, kept_seconds: f64, tables: f64, prices: &Prices) -> Self {

@@ -77,8 +77,8 @@ fn a_plan_has_the_time_and_the_cost_of_a_replay() {
     );
     let [gets, _, of_two, _] = replay("--rate 100 --producers 2 --tables 2");
     assert!(gets == 4_838_400.0 && is_near(of_two, seconds), "{gets} {of_two}");
-    let [_, bytes, seconds, _] = replay("--rate 1000 --message-size 1000");
-    assert!((604.8e9..650e9).contains(&bytes) && is_near(seconds, bytes / 100e6), "{bytes} {seconds}");
+    let [_, bytes, seconds, _] = replay("--rate 10000 --message-size 1000");
+    assert!((6_048e9..6_500e9).contains(&bytes) && is_near(seconds, bytes / 500e6), "{bytes} {seconds}");
 
     let plan = s3mq("plan --rate 100 --retention 7d --commit-interval 500ms").run();
     snapshot!([plan.exits(0).transcript()]);
