@@ -150,7 +150,7 @@ def run_pod(cluster: Cluster, pod: Any, binary: str) -> subprocess.Popen[bytes]:
 
 
 def deploy(cluster: Cluster) -> None:
-    """Does what docs/fleet.md tells a user to, in a namespace that refuses an ordinary Pod."""
+    """Does what deploy/README.md tells a user to, in a namespace that refuses an ordinary Pod."""
     cluster.kubectl("create", "namespace", "bench")
     levels = [f"pod-security.kubernetes.io/{mode}=restricted" for mode in ("enforce", "warn")]
     cluster.kubectl("label", "namespace", "bench", *levels)

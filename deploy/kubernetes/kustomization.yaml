@@ -1,4 +1,4 @@
-# One bench over many nodes: `kubectl apply -k deploy/kubernetes`. docs/fleet.md explains it.
+# One bench over many nodes: `kubectl apply -k deploy/kubernetes`. deploy/README.md explains it.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 

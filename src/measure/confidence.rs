@@ -1,4 +1,4 @@
-//! Confidence intervals of percentiles, by sectioning; docs/results.md names the source.
+//! Confidence intervals of percentiles, by sectioning; BENCHMARKS.md names the source.
 //!
 //! The messages of a commit share their fate, and a slow commit delays the next ones. So the run is cut into a few long
 //! sections, which are nearly independent, and the scatter of their percentiles around the whole run's percentile gives

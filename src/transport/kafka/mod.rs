@@ -1,4 +1,4 @@
-//! Apache Kafka as a transport, through librdkafka. docs/kafka.md describes what is measured.
+//! Apache Kafka as a transport, through librdkafka. BENCHMARKS.md describes what is measured.
 //!
 //! Kafka orders messages within a partition, so each producer has one stream of the ledger in each partition.
 

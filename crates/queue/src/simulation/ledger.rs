@@ -249,7 +249,7 @@ impl bucket::Ledger for Ledger {
     }
 
     /// No condition can keep a late deletion from reaching the next table, nor a first entry from landing among the
-    /// remains of the previous table (docs/operating.md).
+    /// remains of the previous table (crates/queue/rare-cases.md).
     fn is_too_late(&self, objects: &Objects, request: &Parts, table: Option<String>) -> bool {
         match request.method == Method::PUT && entry(request.uri.path()) == Some(("/s3mq/t", 0)) {
             true => self.table.is_none() && objects.keys().any(|key| key.starts_with("t/_delta_log/")),

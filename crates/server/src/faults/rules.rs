@@ -174,7 +174,7 @@ const MAX_SECONDS: f64 = 31_536_000.0;
 const MAX_BYTES: u64 = 1 << 40;
 
 impl Faults {
-    /// Parses a fault file. `docs/simulating.md` describes the format.
+    /// Parses a fault file. `crates/server/reference.md` describes the format.
     ///
     /// # Errors
     /// Says on one line what is wrong, with which rule and which key.

@@ -128,7 +128,7 @@ impl Model {
         known.map(|(_, text)| Self::read(text, true)).transpose()
     }
 
-    /// Parses a user's own file. `docs/simulating.md` describes the format.
+    /// Parses a user's own file. `crates/server/reference.md` describes the format.
     ///
     /// # Errors
     /// Says on one line what is wrong and with which key.

@@ -1,4 +1,4 @@
-//! Whole benches over simulated hosts. The deadlines are those of docs/fleet.md.
+//! Whole benches over simulated hosts. The deadlines are those of deploy/README.md.
 
 mod world;
 
