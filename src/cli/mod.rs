@@ -251,6 +251,9 @@ enum Parsed {
 
 fn parse_line(typed: Vec<OsString>) -> Result<Parsed, Failure> {
     if let Some(role) = storage::variable(crate::launch::local::ROLE_VARIABLE) {
+        if !s3mq_seam::is_simulated() {
+            s3mq_system::share_one_heap();
+        }
         return Ok(Parsed::Command(Box::pin(role::run_child(role, typed))));
     }
     let definition = without_overridden_variables(Cli::definition(), &typed);
@@ -305,8 +308,13 @@ impl Cli {
     }
 
     fn into_work(self) -> Work {
-        // These two commands pass a few large buffers from thread to thread.
-        if matches!(self.command, Command::Send(_) | Command::Receive(_)) {
+        // These commands pass a few large buffers from thread to thread.
+        if !s3mq_seam::is_simulated()
+            && matches!(
+                self.command,
+                Command::Send(_) | Command::Receive(_) | Command::Producer(_) | Command::Consumer(_)
+            )
+        {
             s3mq_system::share_one_heap();
         }
         Box::pin(async {
