@@ -19,6 +19,8 @@ use crate::model::workload::{Arrival, MAX_BATCH_BYTES, MAX_BATCH_MESSAGES, Parti
 use s3mq_queue::command::{ConsumerSettings, SubscriptionSettings};
 use s3mq_queue::{DataCompression, IDLE_LIST_INTERVAL, SubscriptionType};
 
+/// Full files share their commits beyond this many a second, as measured at 200 MB/s on modelled S3 Standard.
+const COMMITS_OF_FULL_FILES: f64 = 14.0;
 /// The approximate bytes of a data file besides its messages, unless the messages are rows.
 const FOOTER_BYTES: f64 = 305.0;
 /// About the size of a log entry with one data file, of which half is for that file. Statistics of rows add to that.
@@ -182,7 +184,8 @@ impl Deployment {
         };
         let an_interval = messages / producers / busy(producers);
         let files = busy(producers) * (an_interval / self.messages_a_full_file).ceil().max(1.0) * producers;
-        [files, if self.is_group { busy(tables) * tables } else { files }]
+        let commits = files.min((busy(producers) * producers).max(COMMITS_OF_FULL_FILES * tables * seconds));
+        [files, if self.is_group { busy(tables) * tables } else { commits }]
     }
 
     /// The numbers of data files and commits in a second of the steady state.
@@ -347,9 +350,12 @@ mod tests {
 
     #[test]
     fn producers_with_full_batches_may_lose_commits() {
-        for (flags, rate, lost) in
-            [("--producers 3", "10000", 0.0), ("--producers 3", "50000", 6.0), ("", "50000", 0.0)]
-        {
+        for (flags, rate, lost) in [
+            ("--producers 3", "200000", 10.0),
+            ("--producers 3", "10000", 0.0),
+            ("--producers 3", "50000", 6.0),
+            ("", "50000", 0.0),
+        ] {
             let deployment = Deployment::new(&info_of(&format!(
                 "--message-size 1000 --autocommit-duration-ms 500 {flags}"
             )));
