@@ -265,9 +265,10 @@ mod tests {
         }
         let usage = ResourceUsage::so_far();
         assert!(usage.cpu_seconds >= before + 0.01 && usage.peak_rss_bytes > 1 << 20, "{usage:?}");
-        // Other tests may take more memory before the peak is read, but not less.
-        let rss_bytes = rss_bytes();
-        assert!((1 << 20..=ResourceUsage::so_far().peak_rss_bytes).contains(&rss_bytes));
-        assert!(Machine::this().memory_bytes >= usage.peak_rss_bytes);
+        // Linux sums the two up lazily, so the peak can trail an earlier reading while other threads allocate.
+        let held = std::hint::black_box(vec![1u8; 32 << 20]);
+        for bytes in [rss_bytes(), ResourceUsage::so_far().peak_rss_bytes] {
+            assert!((held.len() as u64..=Machine::this().memory_bytes).contains(&bytes), "{bytes}");
+        }
     }
 }
