@@ -141,6 +141,6 @@ pub(super) fn resume(config: &mut Config, session: &Session) -> Result<Vec<StepR
         .filter(|result| !is_asked_for(result) || result.has_its_files(config.output.raw_output));
     let steps: Vec<_> = whole.map(|result| result.result).collect();
     config.rates.retain(|rate| !steps.iter().any(|step| step.rate == *rate));
-    tell(&format!("{} rates are finished, {} are left", steps.len(), config.rates.len()));
+    tell(&format!("rates finished: {}, left: {}", steps.len(), config.rates.len()));
     Ok(steps)
 }
