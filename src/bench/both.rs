@@ -1,7 +1,7 @@
 //! Runs Delta and Kafka on the same schedule, each with a directory of its own, and gives one answer.
 
 use super::capacity::Capacity;
-use super::runs::{Runs, refuse_lossy, resume, say_how_to_resume};
+use super::runs::{Runs, announce, refuse_lossy, resume, say_how_to_resume};
 use super::{Config, PreviousResults, Session, Side, unless_stopped};
 use crate::analysis::{Assertion, Found, rates_in};
 use crate::exit::{Exit, Failure};
@@ -32,6 +32,7 @@ pub(crate) async fn sweep(session: &mut Session, runs: &Runs) -> Result<(), Fail
     for (config, _) in configs.iter().zip(&steps).filter(|(_, kept)| !kept.is_empty()) {
         session.add_result_directory(&config.output.output_dir);
     }
+    announce(session, &configs);
     let swept = async {
         for rate in &runs.rates {
             for (config, steps) in configs.iter().zip(&mut steps) {

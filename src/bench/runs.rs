@@ -41,6 +41,7 @@ impl Runs {
         };
         let replaced = if self.repeat == 1 { PreviousResults::reports } else { PreviousResults::all };
         session.earlier = replaced(&session.output_dir, &configs)?;
+        announce(session, &configs);
         let (mut runs, mut swept) = (Vec::new(), Ok(()));
         for (number, config) in (1..).zip(&mut configs) {
             if self.repeat > 1 {
@@ -86,6 +87,12 @@ impl Runs {
             format!("the objective (--slo, --assert) is missed or undecided: {failed} of its checks failed");
         if failed == 0 { Ok(()) } else { Err(Failure { exit: Exit::AssertionFailed, message }) }
     }
+}
+
+/// Says how long the rates that are left take.
+pub(super) fn announce(session: &Session, configs: &[Config]) {
+    let seconds = |config: &Config| config.rates.len() as f64 * config.info.run.seconds_to_stream.as_f64();
+    session.console.announce(configs.iter().map(seconds).sum(), "");
 }
 
 pub(super) fn say_how_to_resume(config: &Config) {

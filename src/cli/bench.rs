@@ -128,8 +128,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         console::warn(&format!("this bench will probably miss {}", obstacle.message));
     }
     let mut session = setup.start(&rates).await?;
-    let count = rates.len() * session.sides.len() * usize::from(args.repeat);
-    session.console.announce(count as f64 * session.config().info.run.seconds_to_stream.as_f64(), "");
+
     let runs = Runs { rates, objective, repeat: args.repeat, resumes: args.resume };
     let ran = async {
         if session.sides.len() > 1 {
