@@ -142,10 +142,10 @@ fn a_killed_bench_leaves_no_child_and_keeps_what_was_finished() {
 }
 
 #[test]
-fn a_rate_whose_consumer_gave_up_is_not_complete() {
+fn a_consumer_waits_for_a_frozen_producer_beyond_its_drain_timeout() {
     let bench = s3mq(
         "bench --range-start 100 --range-end 100 --range-step 1 --seconds-to-stream 5 \
-         --autocommit-duration-ms 50 --drain-timeout-seconds 1",
+         --autocommit-duration-ms 50 --drain-timeout-seconds 3",
     );
     let bench = bench.spawn();
     let child = |role: &'static str| {
@@ -154,12 +154,13 @@ fn a_rate_whose_consumer_gave_up_is_not_complete() {
     let (consumer, producer) = (child("consumer"), child("producer"));
     bench.wait_for_rows("benchmark-results/100.csv");
     producer.signal(Signal::STOP);
-    wait_for("the consumer to give up", || consumer.is_gone().then_some(()));
+    std::thread::sleep(Duration::from_secs(4));
+    let has_given_up = consumer.is_gone();
     producer.signal(Signal::CONT);
     let finished = bench.finish();
     finished.exits(0);
     let result = finished.result(100);
-    finished.check(result["result"]["verdict"]["outcome"] == "collapsed", "the rate has not collapsed");
+    finished.check(!has_given_up && result["result"]["consumer"]["received"] == 500, "the consumer gave up");
 }
 
 #[test]
