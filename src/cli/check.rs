@@ -1,6 +1,7 @@
 //! `s3mq check`.
 
 use clap::Args as ClapArgs;
+use s3mq_queue::Remedy;
 
 use super::config_file::is_from_file;
 use super::failure::Failure;
@@ -73,11 +74,16 @@ async fn check_store(args: Args) -> Result<Exit, Failure> {
     let connecting = connect(config, &args.prefix, args.storage.create_bucket, |check| {
         tell(&format!("ok  {check}"));
     });
-    let store = stop.run_until_cancelled(connecting).await.ok_or_else(interrupted)??;
+    let store = stop.run_until_cancelled(connecting).await.ok_or_else(interrupted)?.inspect_err(|error| {
+        if error.remedy() == Some(Remedy::OtherStore) {
+            tell_uses(["no"; 3]);
+        }
+    })?;
     let conditions =
         check_conditions(&store, &args.prefix, stop.cancelled()).await?.ok_or_else(interrupted)?;
     if let Some(violation) = &conditions.violation {
-        tell_uses(&conditions);
+        tell("FAILED  in many races of conditional PUTs, several sometimes win");
+        tell_uses(["no"; 3]);
         return Err(Failure::runtime(violation.clone()));
     }
     say(&format!(
@@ -104,18 +110,18 @@ async fn check_store(args: Args) -> Result<Exit, Failure> {
     if let Some(server) = store.server() {
         tell(&format!("the store calls itself {server}"));
     }
-    tell_uses(&conditions);
+    tell_uses(uses(&conditions));
     Ok(Exit::Ok)
 }
 
+fn uses(conditions: &Conditions) -> [&'static str; 3] {
+    let together =
+        if conditions.are_decided { "yes" } else { "unknown, since most races of PUTs had no winner" };
+    ["yes", together, if conditions.has_if_match { together } else { "no, since If-Match doesn't work" }]
+}
+
 /// Says what the store can be used for.
-fn tell_uses(conditions: &Conditions) {
-    let [alone, together] = match (&conditions.violation, conditions.are_decided) {
-        (Some(_), _) => ["no, since s3mq refuses a store once it sees this fault", "no"],
-        (None, false) => ["yes", "unknown, since most races of PUTs had no winner"],
-        (None, true) => ["yes"; 2],
-    };
-    let leases = if conditions.has_if_match { together } else { "no, since If-Match doesn't work" };
+fn tell_uses([alone, together, leases]: [&str; 3]) {
     tell(&format!("one producer: {alone}"));
     tell(&format!("several producers: {together}"));
     tell(&format!("subscriptions and maintenance: {leases}"));

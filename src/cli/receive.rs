@@ -36,7 +36,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         let create_bucket = args.storage.create_bucket;
         match args.options.subscription.is_some() || create_bucket {
             true => connect_for(Needs::Read, config, &args.lake_path.prefix, create_bucket, |_| {}).await,
-            false => Ok(connect_store(config).await?),
+            false => connect_store(config).await,
         }
     };
     let store = stop.run_until_cancelled(connecting).await.ok_or_else(interrupted)??;

@@ -204,7 +204,7 @@ pub async fn connect(
     prefix: &Prefix,
     create_bucket: bool,
     report: impl FnMut(&'static str),
-) -> Result<Store, Failure> {
+) -> Result<Store, s3mq_queue::Error> {
     connect_for(Needs::Delete, config, prefix, create_bucket, report).await
 }
 
@@ -215,7 +215,7 @@ pub async fn connect_for(
     prefix: &Prefix,
     create_bucket: bool,
     report: impl FnMut(&'static str),
-) -> Result<Store, Failure> {
+) -> Result<Store, s3mq_queue::Error> {
     if config.trust == Trust::Anyone {
         warn("--insecure: TLS certificates are not verified, so anyone on the path can read the messages");
     }

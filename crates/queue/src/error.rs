@@ -229,6 +229,7 @@ impl CoreError {
     pub(crate) fn remedy(&self) -> Option<Remedy> {
         match self {
             Self::Stalled { .. } | Self::Request { .. } | Self::LeaseStore { .. } => self.cause().timeout(),
+            Self::Storage(error) => error.remedy,
             Self::Obstructed { obstacle, .. } => Some(obstacle.remedy()),
             Self::ForeignTable(_) | Self::Foreign { .. } => Some(Remedy::AppendToExisting),
             Self::CleanedAway { .. } => Some(Remedy::LongerRetention),

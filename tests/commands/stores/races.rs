@@ -46,3 +46,10 @@ fn a_store_whose_listings_omit_overwritten_keys_passes() {
     snapshot!([lines_with(&finished.stdout, "wins")]);
     leaves_nothing(&store, &finished);
 }
+
+#[test]
+fn a_store_that_ignores_conditions_is_good_for_nothing() {
+    let store = with_rules("[[rule]]\nmethod = 'PUT'\naction = 'ignore-condition'");
+    let finished = store.s3mq(CHECK).run();
+    snapshot!([lines_with(&finished.stdout, ": no"), finished.failure(1)]);
+}

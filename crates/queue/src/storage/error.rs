@@ -73,6 +73,12 @@ impl StoreError {
         Self::new(Cause::Other, message)
     }
 
+    /// The store has a fault that rules out a queue.
+    pub(super) fn unsuitable(config: &Settings, fault: &str) -> Self {
+        let remedy = Remedy::OtherStore;
+        Self::other(format!("{} {fault}; {}", config.describe(), remedy.words(config.wording))).with(remedy)
+    }
+
     fn with(self, remedy: Remedy) -> Self {
         Self { remedy: Some(remedy), ..self }
     }

@@ -106,7 +106,7 @@ async fn run_checks(
     report: &mut impl FnMut(&'static str),
 ) -> Result<bool, StoreError> {
     let objects = store.objects().as_ref();
-    let fails = |how: &str| Err(StoreError::other(format!("{} {how}", store.config().describe())));
+    let fails = |how: &str| Err(StoreError::unsuitable(&store.config, how));
     let refused = |what| move |error| refused(store, what, error);
     let (key, others) = keys.split_first().ok_or_else(|| StoreError::other("no key".to_owned()))?;
     let again = create(objects, key, "second".to_owned()).await;
@@ -122,7 +122,7 @@ async fn run_checks(
         }
         Ok(()) | Err(Error::AlreadyExists { .. }) => {
             return fails(
-                "ignores `If-None-Match: *` on PUT: two producers would overwrite each other's commits; a Delta queue can't work there",
+                "ignores `If-None-Match: *` on PUT: two producers would overwrite each other's commits",
             );
         }
         Err(error) => return Err(refused("a second PUT with If-None-Match: *")(error)),
@@ -152,7 +152,7 @@ async fn run_checks(
     }
     match races.into_iter().collect::<Result<Vec<_>, _>>() {
         Err(condition) => return Err(not_atomic(store, condition)),
-        Ok(decided) if decided.contains(&true) => report("of simultaneous conditional PUTs, only one wins"),
+        Ok(decided) if decided.contains(&true) => report("in a few races of conditional PUTs, only one wins"),
         Ok(_) => {
             tracing::warn!("simultaneous conditional PUTs all failed: it is unknown whether they are atomic")
         }
@@ -164,7 +164,9 @@ async fn run_checks(
     let listed: Vec<_> = objects.list(Some(directory.path())).try_collect().await.map_err(refused("LIST"))?;
     // A cluster may leave out a key that is overwritten, and the queue allows for that.
     if others.iter().any(|key| listed.iter().all(|object| object.location != *key)) {
-        return fails("does not list an object that was just written; a queue needs consistent listings");
+        return fails(
+            "does not list an object that was just written, though a queue needs consistent listings",
+        );
     }
     report("objects are listed at once");
     if !store.lists_in_order() {

@@ -11,11 +11,11 @@ use super::{Store, StoreError};
 const RACERS: usize = 3;
 
 pub(super) fn not_atomic(store: &Store, condition: &str) -> StoreError {
-    StoreError::other(format!(
-        "{} lets several simultaneous PUTs with `{condition}` win: its conditional PUT is not atomic, so commits \
-         or acknowledgements would vanish; use another store or version",
-        store.config().describe()
-    ))
+    let fault = format!(
+        "lets several simultaneous PUTs with `{condition}` win: its conditional PUT is not atomic, so commits \
+         or acknowledgements would vanish"
+    );
+    StoreError::unsuitable(&store.config, &fault)
 }
 
 /// Races PUTs that create `key`, and then PUTs that replace it. Returns whether both had a winner,

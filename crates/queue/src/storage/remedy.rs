@@ -65,6 +65,8 @@ pub enum Remedy {
     Rows,
     /// Have the producer add the columns that its table lacks.
     AddColumns,
+    /// Use a store that does what a queue depends on.
+    OtherStore,
 }
 
 /// A program's own words for a remedy, such as the name of a flag; `None` leaves the library's.
@@ -87,6 +89,7 @@ impl Remedy {
             Self::RequestTimeout => REQUEST_TIMEOUT,
             Self::RetryTimeout => RETRY_TIMEOUT,
             Self::StallTimeout => "set a longer stall timeout",
+            Self::OtherStore => "use another store or version",
             Self::AppendToExisting => "set append_to_existing to write there all the same",
             Self::AddColumns => "set add_columns to add it",
             Self::NoKeys => "send no keys, or use another table",
