@@ -73,13 +73,23 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     stop.run_until_cancelled(work).await.unwrap_or_else(|| Err(interrupted())).map_err(report)
 }
 
-fn summary(round: &Maintained, seconds: f64) -> String {
+fn summary(round: &Maintained, seconds: f64, args: &Args) -> Vec<String> {
     let [expired, compacted, data, log] =
         [round.expired_files, round.compacted_files, round.deleted_data_files, round.deleted_log_files]
             .map(grouped);
-    format!(
-        "The round took {seconds:.1} s. Data files: {expired} expired, {compacted} compacted, {data} deleted. Log files: {log} deleted."
-    )
+    let mut lines = vec![
+        format!("The round took {seconds:.1} s."),
+        format!(
+            "Data files: {expired} expired, {compacted} compacted, {data} deleted. Log files: {log} deleted."
+        ),
+    ];
+    if round.expired_files + round.compacted_files > 0 {
+        lines.push("A later round deletes those data files, after --deleted-file-retention.".to_owned());
+    }
+    if args.keep_unacknowledged {
+        lines.push("Unacknowledged messages are kept. `s3mq stats` shows who holds them back.".to_owned());
+    }
+    lines
 }
 
 async fn rounds(queue: &Queue, args: &Args) -> Result<Exit, Failure> {
@@ -98,10 +108,10 @@ async fn rounds(queue: &Queue, args: &Args) -> Result<Exit, Failure> {
             Ok(maintained) => {
                 has_worked = true;
                 let seconds = (monotonic_ns() - started_ns) as f64 / 1e9;
-                let summary = summary(&maintained, seconds);
+                let summary = summary(&maintained, seconds, args);
                 say_json(&Event::Maintained(MaintenanceRound { maintained, started_us, seconds }));
                 if is_terminal(&std::io::stderr()) {
-                    log(&summary);
+                    summary.iter().for_each(|line| log(line));
                 }
             }
             // Once a round has succeeded, a failure may be temporary, so the next round is tried.
