@@ -1,4 +1,4 @@
-//! `s3mq checkpoint` on a store that doesn't answer.
+//! `s3mq checkpoint` on a store that is slow, or doesn't answer.
 
 use std::time::Duration;
 
@@ -45,4 +45,15 @@ async fn an_interrupted_checkpoint_does_not_wait_for_the_store() {
     checkpoint.terminate();
     snapshot!([checkpoint.finish().await.failure(130)]);
     assert_eq!(elapsed().as_secs(), 1);
+}
+
+#[s3mq_testkit::test]
+async fn a_new_producers_checkpoint_fetches_the_earlier_entries_in_parallel() {
+    let store = world::start(S3::default().model("s3-standard")).await;
+    store.run("preload --lake-path jobs --versions 260 --checkpoint-interval 0 --quiet").await.exits(0);
+    let mut producer =
+        store.spawn("producer --lake-path jobs --rate 1 --duration 30s --checkpoint-interval 200");
+    let mark = producer.wait_for_event("mark", |_| true).await;
+    // One after the other, the GETs take 8 s.
+    assert!(mark["outcome"] == "made" && mark["seconds"].as_f64().unwrap() < 4.0, "{mark}");
 }

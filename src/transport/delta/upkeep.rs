@@ -11,8 +11,8 @@ use crate::launch::child::Child;
 use crate::model::events::{Event, Requests};
 use crate::model::units::Seconds;
 use crate::output::console::{say_json, warn};
-use s3mq_queue::RetentionOptions;
 use s3mq_queue::command::MakeCheckpoint;
+use s3mq_queue::{CheckpointOptions, RetentionOptions};
 
 /// The requests for a checkpoint, and why it failed.
 type Checkpointed = (Requests, Result<(), String>);
@@ -31,12 +31,13 @@ fn write_entries(entries: &BTreeMap<u64, Bytes>) -> String {
 /// Makes each checkpoint of a producer in a process of its own.
 pub(super) fn checkpoints(flags: &[String]) -> MakeCheckpoint {
     let arguments = line("checkpoint", flags);
-    Arc::new(move |version, options| {
+    Arc::new(move |version, CheckpointOptions { requests_at_once, append_to_existing, entries }| {
         let mut arguments = arguments.clone();
         arguments.push(format!("--at-version={version}"));
-        arguments.extend(options.append_to_existing.then(|| "--append-to-existing".to_owned()));
+        arguments.push(format!("--requests-at-once={requests_at_once}"));
+        arguments.extend(append_to_existing.then(|| "--append-to-existing".to_owned()));
         Box::pin(async move {
-            start(&arguments, &options.entries)
+            start(&arguments, &entries)
                 .await
                 .unwrap_or_else(|error| failed(format!("it could not be run: {error}")))
         })

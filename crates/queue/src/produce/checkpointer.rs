@@ -163,7 +163,7 @@ impl Checkpointer {
                 let seconds = (self.options.anchor.now_us() - begun.started_us) as f64 / 1e6;
                 if self.options.notices.is_none() {
                     tracing::warn!(
-                        "the producer of {} closes before its checkpoint is done; the next producer makes it",
+                        "the producer of {} closes before its checkpoint is done; a later producer makes one",
                         self.lake.describe()
                     );
                 }
