@@ -70,7 +70,7 @@ async fn commits_and_lists(stream: Stream) -> (u64, usize) {
         let options = ProducerOptions { group_commit: Some(INTERVAL), ..ProducerOptions::default() };
         producers.push(Producer::open(&listening(&bucket).await, options).await.unwrap());
     }
-    let send = async |(mut producer, index): (Producer, u64)| {
+    let send = |(mut producer, index): (Producer, u64)| async move {
         for number in 40 * index..40 * (index + 1) {
             producer.append(Batch::from_iter([ledger::message(number)])).await.unwrap();
             sleep(INTERVAL).await;
