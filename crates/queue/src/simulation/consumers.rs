@@ -47,9 +47,8 @@ impl World {
         let Bucket { objects, ledger, requests, .. } = &mut *self.bucket.lock();
         ledger.require(missing.is_empty(), || format!("a worker leaves {missing:?}"));
         let mut sent = Counts::default();
-        // A worker of a shared subscription opens the table twice.
-        let openings = if matches!(self.subscription_type, Shared | KeyShared) { 2 } else { 1 };
-        let most = Counts { gets: IDLE_WORKER.gets + openings * files_to_open(objects), ..IDLE_WORKER };
+        // A consumer opens the table before it takes its lease and again afterwards, since the table may have been replaced.
+        let most = Counts { gets: IDLE_WORKER.gets + 2 * files_to_open(objects), ..IDLE_WORKER };
         sent.add(&requests[before..]);
         let is_cheap = sent.puts <= most.puts && sent.gets <= most.gets && sent.lists <= most.lists;
         // Without dead letters, the refused messages are work for each worker.
