@@ -184,9 +184,11 @@ impl Lateness {
         let is_plausible = slope * seconds > jitter_seconds(self.interval_seconds)
             && (seconds >= BRIEF_SECONDS || is_always_above(self.interval_seconds));
         let mean = points.iter().map(Commit::lateness).sum::<f64>() / points.len() as f64;
+        // Transfers that share a thin line may all end together after the run. Their lateness then falls, but shows nothing.
+        let has_flowed = first.delivered <= last.ready;
         if slope - margin > GROWING && is_plausible {
             Trend::Growing { slope, margin: Some(margin) }
-        } else if slope + margin < LEVEL && last.lateness() < mean + LATE_END_SECONDS {
+        } else if slope + margin < LEVEL && last.lateness() < mean + LATE_END_SECONDS && has_flowed {
             Trend::Level
         } else {
             Trend::Unknown
@@ -302,6 +304,11 @@ mod tests {
             Lateness::trend(&[run(600, |second| 0.1 + (second - 570.0).max(0.0))], 30.0),
             Trend::Unknown
         );
+    }
+
+    #[test]
+    fn commits_that_all_arrive_after_the_run_are_not_level() {
+        assert_eq!(Lateness::trend(&[run(24, |second| 72.0 - second)], 2.0), Trend::Unknown);
     }
 
     #[test]
