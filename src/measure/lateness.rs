@@ -185,10 +185,11 @@ impl Lateness {
             && (seconds >= BRIEF_SECONDS || is_always_above(self.interval_seconds));
         let mean = points.iter().map(Commit::lateness).sum::<f64>() / points.len() as f64;
         // Transfers that share a thin line may all end together after the run. Their lateness then falls, but shows nothing.
-        let has_flowed = first.delivered <= last.ready;
+        let arrived_while_sending = first.delivered <= last.ready;
         if slope - margin > GROWING && is_plausible {
             Trend::Growing { slope, margin: Some(margin) }
-        } else if slope + margin < LEVEL && last.lateness() < mean + LATE_END_SECONDS && has_flowed {
+        } else if slope + margin < LEVEL && last.lateness() < mean + LATE_END_SECONDS && arrived_while_sending
+        {
             Trend::Level
         } else {
             Trend::Unknown

@@ -265,7 +265,7 @@ mod tests {
         }
         let usage = ResourceUsage::so_far();
         assert!(usage.cpu_seconds >= before + 0.01 && usage.peak_rss_bytes > 1 << 20, "{usage:?}");
-        // Linux sums the two up lazily, so the peak can trail an earlier reading while other threads allocate.
+        // Linux counts resident pages lazily, so the current memory can't be compared with the peak.
         let held = std::hint::black_box(vec![1u8; 32 << 20]);
         for bytes in [rss_bytes(), ResourceUsage::so_far().peak_rss_bytes] {
             assert!((held.len() as u64..=Machine::this().memory_bytes).contains(&bytes), "{bytes}");

@@ -11,7 +11,7 @@ pub(super) const MIN_BYTES_PER_SECOND: f64 = 4_000.0;
 /// An upload may be this many times slower than the one before it, as when others join it.
 const SLOWDOWN: f64 = 8.0;
 
-/// Whether the time of a transfer may be that of its bytes, and not that of its round trip.
+/// Whether a transfer is so large that the bandwidth may matter more than the round trip.
 pub(super) fn is_large(bytes: u64) -> bool {
     bytes > 16 << 10
 }

@@ -101,7 +101,7 @@ mod tests {
 
     /// Sends 5,000 GETs of 30 ms to a store that throttles those beyond `capacity` at once. Returns the most in flight
     /// during the last thousand, and how many attempts were throttled.
-    async fn send(window: &Throttle, capacity: usize) -> (usize, usize) {
+    async fn send(throttle: &Throttle, capacity: usize) -> (usize, usize) {
         let [in_flight, most, throttled] = &[0; 3].map(Cell::new);
         let get = |number| async move {
             loop {
@@ -114,20 +114,20 @@ mod tests {
                     return;
                 }
                 throttled.set(throttled.get() + 1);
-                window.throttled(sent);
+                throttle.throttled(sent);
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
-        join_all((0..5_000).map(|number| window.run(get(number)))).await;
+        join_all((0..5_000).map(|number| throttle.run(get(number)))).await;
         (most.get(), throttled.get())
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_window_shrinks_to_what_the_store_takes_and_grows_back() {
-        let window = Throttle::of(64);
-        assert_eq!(send(&window, usize::MAX).await, (64, 0));
-        let (most, throttled) = send(&window, 15).await;
+    async fn the_limit_shrinks_to_what_the_store_takes_and_grows_back() {
+        let throttle = Throttle::of(64);
+        assert_eq!(send(&throttle, usize::MAX).await, (64, 0));
+        let (most, throttled) = send(&throttle, 15).await;
         assert!((15..=18).contains(&most) && throttled < 500, "{most} in flight, {throttled} throttled");
-        assert_eq!(send(&window, usize::MAX).await, (64, 0));
+        assert_eq!(send(&throttle, usize::MAX).await, (64, 0));
     }
 }

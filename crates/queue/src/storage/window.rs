@@ -17,7 +17,7 @@ use super::line::Direction;
 
 /// By how much all windows of a process may widen together. Encoding and decoding can double the memory of a file.
 const MAX_EXTRA_BYTES: u64 = 160 << 20;
-/// They also keep to the process's memory divided by this.
+/// The widenings together take at most the process's memory limit divided by this number.
 const PARTS_OF_THE_MEMORY: u64 = 8;
 /// The shares of a window that are in transfer, on average, when it is too narrow and too wide. Even in a full window,
 /// about half of the files wait for an earlier file or for their commit.
