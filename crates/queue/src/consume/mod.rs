@@ -4,6 +4,7 @@ pub(crate) mod consumer;
 pub(crate) mod dead_letter;
 pub(crate) mod discovery;
 mod fetch;
+pub(crate) mod follower;
 mod history;
 mod inflight;
 mod left_out;

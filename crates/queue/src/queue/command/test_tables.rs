@@ -2,7 +2,8 @@
 
 use futures::future::BoxFuture;
 
-use crate::consume::consumer::{Consumer, ConsumerOptions, Followed, Selection, Start};
+use crate::consume::consumer::{Consumer, ConsumerOptions, Start};
+use crate::consume::follower::{Followed, Selection};
 use crate::consume::received::Received;
 use crate::error::CoreError;
 use crate::log::entry::Metadata;

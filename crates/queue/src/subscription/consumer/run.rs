@@ -14,7 +14,7 @@ use super::blocked::{Blocked, Blocker};
 use super::handle::SubscriptionHandle;
 use super::progress::{TimedWait, WaitReason};
 use super::table_reader::{Read, TableReader};
-use crate::consume::consumer::Followed;
+use crate::consume::follower::Followed;
 use crate::consume::received::Received;
 use crate::error::CoreError;
 use crate::subscription::delivery::{CloseReason, Delivery, Step};

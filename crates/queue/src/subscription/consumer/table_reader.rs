@@ -7,7 +7,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
-use crate::consume::consumer::{Consumer, ConsumerOptions, Followed, Selection, Start};
+use crate::consume::consumer::{Consumer, ConsumerOptions, Start};
+use crate::consume::follower::{Followed, Selection};
 use crate::consume::position::Position;
 use crate::error::CoreError;
 use crate::log::lake::Lake;

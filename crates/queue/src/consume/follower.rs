@@ -1,0 +1,236 @@
+//! The task behind a consumer. It follows the log, starts the fetches of the data files, and queues them in the log's order.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use s3mq_clock::Anchor;
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
+
+use super::fetch::{Fetch, Fetched, confirm_entry};
+use super::inflight::Bounds;
+use super::position::Position;
+use super::received::{LostFile, Received};
+use super::sequences::Sequences;
+use super::tail::Tail;
+use crate::error::CoreError;
+use crate::log::entry::{Add, EndOfStream, Entry};
+use crate::log::lake::Lake;
+use crate::table::replay::Replay;
+
+/// The files of a version beyond this many are fetched like a backlog, as are those of a snapshot.
+const MANY_FILES: u32 = 64;
+
+/// What a subscription reads from a table.
+pub(crate) struct Selection {
+    /// Whether to fetch the data file at this position.
+    pub wants: Box<dyn Fn(Position) -> bool + Send + Sync>,
+    /// Whether `wants` is true for every new file, so that files can be fetched before their position is known.
+    pub wants_all: bool,
+}
+
+/// The next item in the log, as a subscription receives it.
+#[derive(Debug)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "there is one for each data file, and it is moved once or twice"
+)]
+pub(crate) enum Followed {
+    Received(Received),
+    /// Everything in this version was received. Only subscriptions get this.
+    Version(u64),
+    /// This version removes rows, and was passed over with the data files that it adds. Only subscriptions get this.
+    Skipped {
+        version: u64,
+        files: usize,
+    },
+    /// The end of the log was reached after a call of `Consumer::ask`.
+    Nothing,
+}
+
+/// The next item in the order of delivery.
+#[derive(Debug)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "there is one for each data file, and it is moved once or twice"
+)]
+pub(super) enum Next {
+    Ready(Result<Followed, CoreError>),
+    Fetching(FetchTask),
+}
+
+/// A fetch that ends when it is dropped, so that it leaves the line to the next consumer.
+#[derive(Debug)]
+pub(super) struct FetchTask(pub JoinHandle<Result<Fetched, CoreError>>);
+
+impl Drop for FetchTask {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+pub(super) struct Follower {
+    pub lake: Lake,
+    pub anchor: Anchor,
+    pub tail: Tail,
+    pub bounds: Bounds,
+    pub is_full: Arc<AtomicBool>,
+    /// What the subscription reads; `None` for a consumer without a subscription.
+    pub selection: Option<Selection>,
+    pub skip_change_commits: bool,
+    pub sequences: Sequences,
+    /// Tracks the schemas of earlier versions. Set if the table's messages were rows when it was opened.
+    pub replay: Option<Replay>,
+    pub coming: mpsc::Sender<Next>,
+}
+
+/// The data files of a snapshot with their times, and the streams that ended before it.
+pub(super) struct Snapshot {
+    pub files: Vec<(i64, Add)>,
+    pub ends: Vec<EndOfStream>,
+}
+
+type Sent = Result<(), mpsc::error::SendError<Next>>;
+
+impl Follower {
+    /// `keeping` has the entries that were read to open the table.
+    pub(super) async fn run(mut self, keeping: Lake, first: Position, snapshot: Option<Snapshot>) {
+        // The first entry of a log has its schema.
+        if let Some(replay) = self.replay.as_mut().filter(|_| first != Position::of_version(0))
+            && let Err(error) = Box::pin(replay.begin(&keeping, first.version)).await
+        {
+            let _ = self.coming.send(Next::Ready(Err(error))).await;
+            return;
+        }
+        drop(keeping);
+        if let Some(snapshot) = snapshot {
+            // A failed send can be ignored, since later sends fail too.
+            let _ = self.dispatch_snapshot(first, snapshot).await;
+        }
+        loop {
+            let sent = match self.tail.next().await {
+                Ok(Some((version, entry))) => self.dispatch(version, entry).await,
+                Ok(None) => self.send(Followed::Nothing).await,
+                Err(error) => {
+                    let _ = self.coming.send(Next::Ready(Err(error))).await;
+                    return;
+                }
+            };
+            if sent.is_err() {
+                return;
+            }
+        }
+    }
+
+    fn wants(&self, file: Position) -> bool {
+        self.selection.as_ref().is_none_or(|selection| (selection.wants)(file))
+    }
+
+    async fn send(&self, followed: Followed) -> Sent {
+        self.coming.send(Next::Ready(Ok(followed))).await
+    }
+
+    async fn dispatch_snapshot(&mut self, first: Position, Snapshot { files, ends }: Snapshot) -> Sent {
+        let version = first.version;
+        tracing::info!(
+            "{}: beginning with the {} data files of version {version}",
+            self.lake.describe(),
+            files.len()
+        );
+        // Compacted files don't say whose messages they hold, so the sequence numbers of the other files would seem to have
+        // gaps.
+        let files = files.into_iter().map(|(ms, add)| (add.origin.map(|_| ms), Add { origin: None, ..add }));
+        self.fetch(first, files.collect(), None).await?;
+        self.finish(version, ends).await
+    }
+
+    async fn dispatch(&mut self, version: u64, mut entry: Entry) -> Sent {
+        if let Some(replay) = &mut self.replay {
+            replay.pass(version, entry.protocol.as_ref(), entry.metadata.as_ref());
+        }
+        if entry.is_change() && self.skip_change_commits {
+            return self.send(Followed::Skipped { version, files: entry.adds.len() }).await;
+        }
+        if entry.is_restore && !entry.adds.is_empty() {
+            tracing::warn!(
+                "version {version} of {} is a RESTORE, so earlier rows come again and in any order",
+                self.lake.describe()
+            );
+        }
+        if entry.is_foreign {
+            // Another client may add our files again with their tags, which then say nothing about a producer's stream.
+            entry.adds.iter_mut().for_each(|add| add.origin = None);
+        }
+        let (holes, after_files) = (self.sequences.holes(&entry), entry.adds.len() as u32);
+        if !holes.is_empty()
+            && let Err(error) =
+                Box::pin(confirm_entry(&self.lake, version, |again| again.adds == entry.adds)).await
+        {
+            return self.coming.send(Next::Ready(Err(error))).await;
+        }
+        let files = entry.adds.into_iter().map(|add| (entry.committed_ms, add)).collect();
+        self.fetch(Position::of_version(version), files, entry.commit_sent_us).await?;
+        // A hole has a position of its own, so that a subscription can acknowledge it.
+        for (file, origin) in (after_files..).zip(holes) {
+            let position = Position { version, file, message: 0 };
+            if self.wants(position) {
+                self.send(Followed::Received(Received::Lost(LostFile::missing_from_log(position, origin))))
+                    .await?;
+            }
+        }
+        self.finish(version, entry.end.map(|end| EndOfStream { version, ..end })).await
+    }
+
+    /// Fetches files, each given with the time of its commit.
+    async fn fetch(
+        &mut self,
+        first: Position,
+        files: Vec<(Option<i64>, Add)>,
+        commit_sent_us: Option<i64>,
+    ) -> Sent {
+        let discovered_us = self.anchor.now_us();
+        for (file, (committed_ms, add)) in (first.file..).zip(files) {
+            let next = Position { file, ..first };
+            if !self.wants(next) {
+                continue;
+            }
+            self.is_full.store(true, Relaxed);
+            let room = self.bounds.take(add.rows.unwrap_or(1), add.size).await;
+            self.is_full.store(false, Relaxed);
+            let fetch = Fetch {
+                lake: self.lake.clone(),
+                anchor: self.anchor.clone(),
+                next,
+                layout: self
+                    .replay
+                    .as_ref()
+                    .and_then(Replay::own_layout)
+                    .unwrap_or(&self.tail.layout)
+                    .clone(),
+                commit_sent_us,
+                committed_ms,
+                discovered_us,
+                is_backlog: self.tail.is_behind() || file >= MANY_FILES,
+                room,
+                prefetched: self.tail.prefetched(&add.path),
+                add: Add { origin: add.whole_origin(), ..add },
+                rows_delivered: 0,
+                fetched_bytes: None,
+                download: None,
+                decoding: None,
+            };
+            self.coming.send(Next::Fetching(FetchTask(tokio::spawn(fetch.run())))).await?;
+        }
+        Ok(())
+    }
+
+    async fn finish(&self, version: u64, ends: impl IntoIterator<Item = EndOfStream>) -> Sent {
+        for end in ends {
+            self.send(Followed::Received(Received::End(end))).await?;
+        }
+        match self.selection {
+            Some(_) => self.send(Followed::Version(version)).await,
+            None => Ok(()),
+        }
+    }
+}
