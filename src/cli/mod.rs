@@ -211,6 +211,8 @@ pub fn parse<Args: Parser>() -> Args {
 /// Parses the command line and the environment variables, and runs the command.
 pub fn main() -> ExitCode {
     s3mq_system::name_process("s3mq");
+    // On macOS, the first call notes which build this is.
+    let _ = s3mq_system::this_program();
     if first_process::is_pid_one() {
         return first_process::run().unwrap_or_else(|error| {
             exit_code(Err(Failure::runtime(format!("cannot run as the first process: {error}")))).into()

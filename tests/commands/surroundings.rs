@@ -22,7 +22,7 @@ fn a_child_has_the_name_of_the_program() {
 
 /// An upgrade after a sweep has started.
 #[test]
-fn survives_the_replacement_of_its_binary() {
+fn a_sweep_never_runs_a_binary_that_has_replaced_its_own() {
     let directory = tempfile::tempdir().unwrap();
     let copy = directory.path().join("s3mq");
     // Copy in another process: a child of another test could inherit the open file, which then can't be run (ETXTBSY).
@@ -33,6 +33,10 @@ fn survives_the_replacement_of_its_binary() {
     fs::write(&other, "#!/bin/sh\nexit 77\n").unwrap();
     fs::rename(&other, &copy).unwrap();
     let finished = bench.finish();
+    if s3mq_system::IS_PORTABLE {
+        finished.exits(1).check(finished.stderr.contains("binary was replaced"), "the cause isn't named");
+        return;
+    }
     finished.exits(0);
     for rate in [200, 400] {
         let result = finished.result(rate);

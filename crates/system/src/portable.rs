@@ -2,6 +2,8 @@
 
 use std::io;
 use std::path::PathBuf;
+use std::sync::OnceLock;
+use std::time::SystemTime;
 
 use rustix::time::ClockId;
 use sysinfo::{ProcessRefreshKind, ProcessesToUpdate, System};
@@ -14,9 +16,19 @@ pub fn boot_id() -> String {
     format!("{}@{}", crate::host_name().unwrap_or_default(), System::boot_time())
 }
 
-/// The file that this process was started from. Another build may have replaced it since.
+/// The file that this process was started from. Fails if another build has replaced it since the first call: results of two
+/// builds must not be mixed.
 pub fn this_program() -> io::Result<PathBuf> {
-    std::env::current_exe()
+    static MODIFIED: OnceLock<SystemTime> = OnceLock::new();
+    unchanged(std::env::current_exe()?, &MODIFIED)
+}
+
+pub(crate) fn unchanged(program: PathBuf, first_modified: &OnceLock<SystemTime>) -> io::Result<PathBuf> {
+    match program.metadata().and_then(|file| file.modified()) {
+        Ok(modified) if modified == *first_modified.get_or_init(|| modified) => Ok(program),
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        _ => Err(io::Error::other("the s3mq binary was replaced while it ran; run the command again")),
+    }
 }
 
 /// Does nothing: a process started from [`this_program`] has its name already.

@@ -28,6 +28,12 @@ fn this_program_can_be_started() {
 }
 
 #[test]
+fn a_program_with_another_date_counts_as_replaced() {
+    let error = portable::unchanged(this_program().unwrap(), &std::time::UNIX_EPOCH.into()).unwrap_err();
+    assert!(error.to_string().contains("replaced"), "{error}");
+}
+
+#[test]
 fn the_boot_stays_the_same_while_its_clock_goes_on() {
     for (clock, id) in [(BOOT_CLOCK, boot_id as fn() -> String), (portable::BOOT_CLOCK, portable::boot_id)] {
         let before = (clock_gettime(clock), id());
