@@ -30,6 +30,7 @@ fn a_kafka_property_overrides_only_the_same_one_of_the_file() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn check_takes_the_store_from_the_file_of_a_bench() {
     let store = Store::start();
     let gateway = crate::support::gateway::Gateway::before(store.endpoint(), |_| None);

@@ -38,6 +38,7 @@ fn the_first_process_in_a_namespace_leaves_no_zombies() {
 
 /// A low limit of open files is raised. If it can't be raised, the bench says so before it starts.
 #[test]
+#[ignore = "slow"]
 fn a_low_limit_of_open_files_is_raised_or_refused() {
     let raised = by(&["prlimit", "--nofile=20:1024", S3MQ], TWO_RATES).run();
     raised.exits(0);

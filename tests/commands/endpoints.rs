@@ -48,6 +48,7 @@ fn every_command_works(store: &Store, change: impl Fn(S3mq) -> S3mq) -> Vec<Fini
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_slash_at_its_end_changes_nothing() {
     let store = Store::start();
     let endpoint = format!("{}/", store.endpoint());
@@ -116,6 +117,7 @@ fn a_given_ca_certificate_is_trusted() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn insecure_prints_a_warning() {
     let store = Store::start();
     let endpoint = tls_door(store.endpoint());

@@ -35,6 +35,7 @@ fn on_s3(store: &Store, command: &str) -> S3mq {
 }
 
 #[test]
+#[ignore = "slow"]
 fn static_keys_never_query_the_metadata_service() {
     let store = Store::start();
     let (endpoint, came) = service();

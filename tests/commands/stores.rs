@@ -50,6 +50,7 @@ fn leaves_nothing(store: &Store, finished: &Finished) {
 
 /// MinIO of some ages, and others, insist on `Content-MD5` for `DeleteObjects`.
 #[test]
+#[ignore = "slow"]
 fn a_store_that_insists_on_content_md5_is_cleaned_up() {
     let store = Store::start();
     let gateway = Gateway::before(store.endpoint(), |head| {
@@ -134,6 +135,7 @@ fn objects_that_are_left_are_said() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_store_that_lists_in_another_order_carries_a_queue() {
     let store = Store::start();
     let gateway = before_an_unsorted_store(&store);

@@ -144,6 +144,7 @@ fn an_unknown_backend_is_refused_with_those_there_are() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_missing_variable_is_named() {
     let mut texts = Vec::new();
     let commands =

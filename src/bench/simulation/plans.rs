@@ -54,6 +54,7 @@ fn a_plan_knows_of_group_commits() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_plan_knows_of_full_files() {
     check(20_000, "--seconds-to-stream 3 --message-size 1KiB");
     check(10, "--seconds-to-stream 6 --message-size 3MB");

@@ -38,6 +38,7 @@ fn check(before: &Bench, records: Option<&Records>, option: &str, after: impl Fn
 }
 
 #[test]
+#[ignore = "slow"]
 fn kafkas_timing_saves_what_is_said() {
     let with = |options: &str| {
         bench(

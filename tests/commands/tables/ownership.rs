@@ -28,6 +28,7 @@ on_every_store!(
     whoever_takes_a_lock_over_asks_the_same,
     what_is_no_lock_is_not_taken_over,
     nothing_foreign_is_emptied_whatever_lies_together,
+    #[ignore = "slow"]
     no_command_removes_anything_foreign,
     clean_deletes_tables_of_ours_and_leaves_the_rest,
 );

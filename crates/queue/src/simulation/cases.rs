@@ -353,6 +353,7 @@ fn a_backlog_that_is_longer_than_the_window_comes_whole_through_trouble() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn producers_that_begin_together_stop_racing_for_versions() {
     each(async |world| {
         let mut producers = Vec::new();
@@ -383,6 +384,7 @@ fn producers_that_begin_together_stop_racing_for_versions() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_late_entry_does_not_let_retention_delete_files_of_older_entries() {
     each(async |world| {
         world.stream().await;

@@ -82,9 +82,10 @@ pub fn fresh_path(name: &str) -> String {
 /// before its name.
 #[macro_export]
 macro_rules! on_every_store {
-    (simulated: $($test:ident),+ $(,)?) => {
+    (simulated: $($(#[$ignore:meta])? $test:ident),+ $(,)?) => {
         mod simulated {
             $(#[s3mq_testkit::test]
+            $(#[$ignore])?
             async fn $test() {
                 super::$test(&super::TestStore::embedded().await).await
             })+

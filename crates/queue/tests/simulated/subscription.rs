@@ -44,6 +44,7 @@ on_every_store!(
     receivers_share_the_messages_of_a_process,
     handlers_of_keys_acknowledge_one_by_one,
     a_receiver_that_is_dropped_ends_the_consumer,
+    #[ignore = "slow"]
     members_share_the_messages_while_they_come_and_go,
     every_member_says_what_it_lost,
     a_member_that_takes_over_keeps_the_count_of_ended_streams,

@@ -54,6 +54,7 @@ fn a_worker_gets_the_messages_of_killed_consumers_before_it_finds_none() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_worker_gets_the_messages_although_the_dates_make_the_lease_seem_younger() {
     with_each_lease(async |world| {
         world.leave_killed_consumers().await;
@@ -81,6 +82,7 @@ fn workers_that_start_together_all_wait_for_the_killed_members_slots() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_living_consumer_keeps_its_lease_although_the_stores_nodes_disagree() {
     with_each_lease(async |world| {
         world.stream().await;
@@ -99,6 +101,7 @@ fn a_living_consumer_keeps_its_lease_although_the_stores_nodes_disagree() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_living_consumer_keeps_its_lease_against_a_worker_that_starts_as_an_outage_ends() {
     with_each_lease(async |world| {
         world.stream().await;

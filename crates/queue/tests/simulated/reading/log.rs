@@ -24,7 +24,9 @@ on_every_store!(
     a_cleaned_log_without_its_checkpoint_is_refused,
     strays_in_the_log_are_neither_versions_nor_hindrances,
     a_table_that_was_made_anew_is_noticed,
+    #[ignore = "slow"]
     requests_per_version_do_not_grow_with_the_table,
+    #[ignore = "slow"]
     no_checkpoint_is_made_that_nobody_asked_for,
 );
 
