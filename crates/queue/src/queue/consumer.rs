@@ -65,7 +65,7 @@ impl ConsumerBuilder {
         self
     }
 
-    /// How many bytes of data files are fetched ahead. By default that is 64 MiB, and up to 224 MiB while fetching more
+    /// How many bytes of data files are fetched ahead. By default that is 64 MiB, and up to 192 MiB while fetching more
     /// raises the throughput.
     pub fn max_inflight_bytes(mut self, bytes: usize) -> Self {
         self.options.widens = false;

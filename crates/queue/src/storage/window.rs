@@ -17,6 +17,8 @@ use super::line::Direction;
 
 /// By how much all windows of a process may widen together. Encoding and decoding can double the memory of a file.
 const MAX_EXTRA_BYTES: u64 = 160 << 20;
+/// No window widens beyond this size, which keeps a producer or a consumer within 512 MiB.
+const MAX_BYTES: usize = 192 << 20;
 /// The widenings together take at most the process's memory limit divided by this number.
 const PARTS_OF_THE_MEMORY: u64 = 8;
 /// The shares of a window that are in transfer, on average, when it is too narrow and too wide. Even in a full window,
@@ -159,12 +161,13 @@ impl Window {
         }
     }
 
-    /// Doubles the window as far as the budget allows, and returns whether that allowed anything.
+    /// Doubles the window as far as the limits allow, and returns whether they allowed anything.
     fn widen(&mut self, speed: f64) -> bool {
-        let Some(budget) = self.budget.clone().filter(|budget| budget.available_permits() > 0) else {
+        let Some(budget) = self.budget.clone() else { return false };
+        let more = self.bytes().min(budget.available_permits()).min(MAX_BYTES.saturating_sub(self.bytes()));
+        if more == 0 {
             return false;
-        };
-        let more = self.bytes().min(budget.available_permits());
+        }
         let share = more as f64 / self.bytes() as f64;
         let min_speed = speed * (1.0 + MIN_GAIN * share) / (1.0 + share);
         self.widenings
@@ -238,5 +241,11 @@ mod tests {
             assert_eq!(settle(&mut window, ANY, demand).await, [32, 32]);
             assert_eq!(window.connection.line.totals()[1].held_back.as_secs(), seconds);
         }
+    }
+
+    #[s3mq_testkit::test]
+    async fn no_window_widens_beyond_192_mib() {
+        let mut window = Window::new(Arc::default(), Direction::Down, 64 * MIB, Some(budget()));
+        assert_eq!(settle(&mut window, ANY, ANY).await, [192, 192]);
     }
 }
