@@ -19,7 +19,7 @@ try() {
 }
 
 # Cargo's own verification would compile all dependencies again, in the dev profile. Installing builds the packages too.
-cargo package --workspace --exclude s3mq-python --locked --no-verify
+cargo package --workspace --exclude={s3mq-{layers,python,simulated,testkit,testkit-macros},timezones} --locked --no-verify
 cd "$work"
 for package in target/package/*.crate; do tar --extract --file "$package"; done
 # The unpacked libraries stand in for those of the registry.
