@@ -27,6 +27,9 @@ pub struct Availability {
     state: Mutex<State>,
 }
 
+// Released programs may rely on this trait, which the shared state of a `Grace` would take away.
+impl std::panic::UnwindSafe for Availability {}
+
 #[derive(Debug, Default)]
 struct State {
     asking: u32,
