@@ -29,8 +29,8 @@ ALLOCATIONS = ("dhat", r"Total:.* in ([\d,]+) blocks")
 MAPPED = "MALLOC_MMAP_THRESHOLD_=16384"
 BATCH_MESSAGES = 1_000
 MAX_INCREASE = 0.02
-# The bench's roles allocate for a batch, and not for a message. A larger file arrives in more pieces, which adds
-# about 0.001 allocations per message.
+# The bench's roles allocate for a batch, and not for a message. A larger batch takes a few more allocations, which
+# come to about 0.001 per message.
 MAX_ROLE_ALLOCATIONS = {"batch": 1_300, "message": 0.005}
 TABLES = (f"table-{number}" for number in count())
 
