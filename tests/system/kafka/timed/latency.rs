@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::broker::{Broker, account, kafka};
+use crate::kafka::broker::{Broker, account, kafka};
 
 fn ms(result: &Value, figure: &str) -> u64 {
     result["consumer"]["latency"][figure].as_u64().unwrap() / 1000

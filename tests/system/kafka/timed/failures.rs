@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
-use super::broker::{Broker, as_user, at, kafka, variable};
+use crate::kafka::broker::{Broker, as_user, at, kafka, variable};
 use crate::support::harness::{at_once, s3mq};
 
 const BENCH: &str = "bench --rate 2 --seconds-to-stream 1 --quiet";

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use super::broker::{Broker, variable};
+use crate::kafka::broker::{Broker, variable};
 use crate::support::harness::{Finished, s3mq};
 
 fn both(arguments: &str) -> Finished {

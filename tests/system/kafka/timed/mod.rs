@@ -1,0 +1,8 @@
+//! The tests that need an idle machine. CI runs Kafka's other tests beside other work.
+//!
+//! Tests run in the order of their names, so the broker's JVM is warm before a latency is checked.
+
+mod both;
+mod failures;
+mod latency;
+mod losses;
