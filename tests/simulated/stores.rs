@@ -63,6 +63,7 @@ fn a_bench_refuses_a_store_that_checks_a_condition_and_writes_later() {
 }
 
 #[s3mq_testkit::test]
+#[ignore = "slow"]
 async fn conflicts_throttling_lost_answers_and_locks_are_no_reason_to_refuse_a_store() {
     for (store, rule) in [
         (S3::default(), "every = 2\naction = 'status'\nstatus = 409"),

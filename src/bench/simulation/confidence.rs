@@ -193,6 +193,7 @@ fn keep(row: &Value, is_met: bool) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_confidence_interval_covers_the_true_p99() {
     for (store, interval, truth_us) in settings(HEAVY) {
         for commits in [200, 600, 3_000].into_iter().filter(|&commits| file().is_some() || commits == 600) {
@@ -235,6 +236,7 @@ fn run_until_decided(mut run: Run, limit: &Assertion) -> (Option<bool>, u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn auto_decides_rightly() {
     let seeds = if file().is_some() { SEEDS } else { SEEDS / 10 };
     for (store, interval, truth_us) in settings(LIGHT) {

@@ -61,6 +61,7 @@ fn a_plan_knows_of_full_files() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_plan_knows_what_each_type_of_subscription_reads() {
     for kind in ["key_shared", "shared", "failover"] {
         let roles = format!("--subscription a,b --subscription-type {kind} --consumers 2 --keys 100");

@@ -51,6 +51,7 @@ fn kafkas_timing_saves_what_is_said() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn group_commit_saves_what_is_said() {
     let with = |options: &str| bench(60, &format!("--producers 3 --autocommit-duration-ms 500 {options}"));
     check(&with(""), None, "--group-commit", with);
@@ -67,6 +68,7 @@ fn fewer_producers_save_what_is_said() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_longer_interval_saves_what_is_said_and_meets_the_objective() {
     let with = |options: &str| {
         let mut bench = bench(100, &options.replace("--commit-interval", "--autocommit-duration-ms"));

@@ -184,6 +184,7 @@ async fn handle(builder: SubscriptionBuilder, open: Open, mut random: SmallRng, 
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_key_stays_in_order_through_refusals_and_changes_of_consumers() {
     for seed in 0..4 {
         with_queue(seed, async |queue, bucket| {

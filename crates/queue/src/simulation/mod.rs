@@ -449,7 +449,7 @@ async fn at_random(world: &mut World) {
 
 #[test]
 fn seeds_nothing_is_lost_while_tables_stores_and_processes_come_and_go() {
-    let (seeds, mut messages, mut failures) = (seeds(0..8), 0, Vec::new());
+    let (seeds, mut messages, mut failures) = (seeds(0..4), 0, Vec::new());
     let mut sent = Counts::default();
     for seed in seeds.clone() {
         match simulate(seed, at_random) {

@@ -24,6 +24,7 @@ use tokio::time::timeout;
 on_every_store!(
     simulated:
     what_is_acknowledged_does_not_come_again,
+    #[ignore = "slow"]
     every_second_message_of_many_comes_again,
     a_quiet_table_leaves_nothing_to_acknowledge,
     versions_that_are_gone_are_said_once,

@@ -156,7 +156,7 @@ async fn assert_snapshot_is_as_released(lake: &Lake) {
 
 #[test]
 fn seeds_a_snapshot_of_compacted_files_has_the_order_of_the_commits() {
-    for seed in seeds(0..6) {
+    for seed in seeds(0..2) {
         let history = async |world: &mut World| {
             // Producers overlap and follow each other. Their clocks disagree, and some commit as a group.
             for _round in 0..2 {

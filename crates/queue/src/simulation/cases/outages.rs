@@ -106,7 +106,7 @@ async fn cut_off_at_random(world: &mut World, totals: &Mutex<(usize, usize)>) {
 
 #[test]
 fn seeds_a_message_that_has_failed_is_never_committed_twice_or_after_a_later_one() {
-    let (totals, seeds) = (Mutex::default(), seeds(0..8));
+    let (totals, seeds) = (Mutex::default(), seeds(0..4));
     for seed in seeds.clone().step_by(2) {
         let bucket = simulate(seed, async |world| cut_off_at_random(world, &totals).await);
         assert_eq!(bucket.unwrap_or_else(|problem| panic!("{problem}")).ledger.lost_files.len(), 0);

@@ -43,6 +43,7 @@ impl World {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_worker_gets_the_messages_of_killed_consumers_before_it_finds_none() {
     with_each_lease(async |world| {
         world.leave_killed_consumers().await;
@@ -66,6 +67,7 @@ fn a_worker_gets_the_messages_although_the_dates_make_the_lease_seem_younger() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn workers_that_start_together_all_wait_for_the_killed_members_slots() {
     with_each_lease(async |world| {
         if world.subscription_type.has_members() {

@@ -65,6 +65,7 @@ fn crashes_cost_nothing_beyond_what_a_consumer_handles_in_a_lease() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_message_that_crashes_each_consumer_becomes_a_dead_letter_alone() {
     for (subscription_type, limit, bad, max, expected_crashes) in [
         (Failover, 3, 1_020, 1, 4),

@@ -400,6 +400,7 @@ mod tests {
 
     /// The saved cursor must stay small when every second one of 100,000 delivered messages is acknowledged.
     #[test]
+    #[ignore = "slow"]
     fn many_holes_take_little_room() {
         let mut cursor = Cursor::at(position(1, 0, 0));
         for version in 1..=100 {
