@@ -5,5 +5,7 @@
 set -euo pipefail
 dir=${1:?usage: python-env.sh DIR [PACKAGE...]}
 [ -x "$dir/bin/pip" ] || python3 -m venv "$dir"
-"$dir/bin/pip" install --quiet --disable-pip-version-check --requirement "$(dirname "$0")/requirements.txt" "${@:2}" >&2
+# Few of the modules are ever imported, and Python compiles those then.
+"$dir/bin/pip" install --quiet --disable-pip-version-check --no-compile \
+  --requirement "$(dirname "$0")/requirements.txt" "${@:2}" >&2
 echo "$(cd "$dir" && pwd)/bin/python"
