@@ -28,6 +28,8 @@ on_seaweedfs() (
 
 step env PROPTEST_RNG_SEED="$seed" cargo test-quick --lib
 step env S3MQ_SIMULATION_SEEDS="$seed..$((seed + 3000))" cargo test-quick --tests seeds_
+# Here the ignored tests also run on the embedded store, and the slow simulations get all the seeds that they take.
+step env S3MQ_SIMULATION_SEEDS=0..12 scripts/test-ignored.sh target/venv
 step env S3MQ_TEST_PYTHON="$python" cargo test-quick --test system a_round_that_is_cut_off_after_any_request -- --ignored
 step cargo test-quick -p s3mq-layers -p timezones -- --include-ignored
 cargo build --release -p s3mq -p timezones
