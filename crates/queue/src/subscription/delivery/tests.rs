@@ -255,15 +255,16 @@ struct Modelled {
 
 #[test]
 fn seeds_the_schedule_agrees_with_a_plain_model() {
-    for seed in s3mq_testkit::seeds(0..200) {
-        s3mq_testkit::run(async { follow_the_model(seed) });
+    // A case is far cheaper than those of the other simulations, so seed 5 stands for cases 50 to 59.
+    for case in s3mq_testkit::seeds(0..20).flat_map(|seed| 10 * seed..10 * (seed + 1)) {
+        s3mq_testkit::run(async { follow_the_model(case) });
     }
 }
 
 /// Delivers, acknowledges and refuses at random, through owners with other limits, until every message is done.
-fn follow_the_model(seed: u64) {
-    let (mut random, mut model) = (SmallRng::seed_from_u64(seed), [Modelled::default(); 12]);
-    let subscription_type = [SubscriptionType::Exclusive, SubscriptionType::KeyShared][seed as usize % 2];
+fn follow_the_model(case: u64) {
+    let (mut random, mut model) = (SmallRng::seed_from_u64(case), [Modelled::default(); 12]);
+    let subscription_type = [SubscriptionType::Exclusive, SubscriptionType::KeyShared][case as usize % 2];
     let mut saved = State::beginning_at(subscription_type, Position::of_version(1)).slots;
     let indexes = |messages: &Messages| said(messages).into_iter().map(usize::from);
     while model.iter().any(|one| !one.is_done) {
@@ -293,7 +294,7 @@ fn follow_the_model(seed: u64) {
                 }
                 match fails {
                     true => schedule.fail(Failure::Refused.of(&ended), ended, None),
-                    false => assert_eq!(schedule.ack(&ended), ended.len() as u64, "seed {seed}"),
+                    false => assert_eq!(schedule.ack(&ended), ended.len() as u64, "case {case}"),
                 }
                 continue;
             }
@@ -305,9 +306,9 @@ fn follow_the_model(seed: u64) {
                         for one in indexes(&next).map(|index| model[index]) {
                             assert!(
                                 !one.is_done && !one.is_held && !is_dead(one),
-                                "seed {seed}: {one:?} is delivered"
+                                "case {case}: {one:?} is delivered"
                             );
-                            assert_eq!(next.redeliveries, one.failures, "seed {seed}");
+                            assert_eq!(next.redeliveries, one.failures, "case {case}");
                         }
                         indexes(&next).for_each(|index| model[index].is_held = true);
                         held.push(next);
@@ -315,13 +316,13 @@ fn follow_the_model(seed: u64) {
                 }
                 Step::Bury(runs) => {
                     for index in runs.iter().flat_map(indexes) {
-                        assert!(is_dead(model[index]), "seed {seed}: {:?} is buried", model[index]);
+                        assert!(is_dead(model[index]), "case {case}: {:?} is buried", model[index]);
                         model[index].is_done = true;
                     }
                     runs.iter().for_each(|run| schedule.buried(run));
                 }
-                Step::WaitForHandlers => assert!(!held.is_empty(), "seed {seed}: it waits for nobody"),
-                step => assert!(model.iter().all(|one| one.is_done || one.is_held), "seed {seed}: {step:?}"),
+                Step::WaitForHandlers => assert!(!held.is_empty(), "case {case}: it waits for nobody"),
+                step => assert!(model.iter().all(|one| one.is_done || one.is_held), "case {case}: {step:?}"),
             }
         }
         schedule.close(CloseReason::Finished, &VecDeque::new());
