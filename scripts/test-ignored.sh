@@ -3,6 +3,8 @@
 #
 # usage: scripts/with-minio.sh scripts/test-ignored.sh VIRTUAL_ENVIRONMENT [FILTER...]
 set -euo pipefail
+# If this were set, every Python process would compile its imports again.
+unset PYTHONDONTWRITEBYTECODE
 S3MQ_TEST_PYTHON=$(scripts/python-env.sh "${1:?usage: test-ignored.sh VIRTUAL_ENVIRONMENT [FILTER...]}")
 export S3MQ_TEST_PYTHON
 for name in mc promtool; do

@@ -3,6 +3,8 @@
 #
 # usage: scripts/test-python.sh WHEEL [PYTEST_OPTION...]
 set -euo pipefail
+# If this were set, every Python process would compile its imports again.
+unset PYTHONDONTWRITEBYTECODE
 root=$(cd "$(dirname "$0")/.." && pwd)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
