@@ -3,5 +3,5 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 cargo clippy --release --workspace --all-targets -- -D warnings
-cargo clippy --release --features kafka --lib --test system -- -D warnings
+cargo clippy --release --features kafka --config .cargo/kafka.toml --lib --test system -- -D warnings
 RUSTDOCFLAGS="-D warnings" cargo doc --release --no-deps
