@@ -47,7 +47,7 @@ check-macos:
     scripts/cross.sh macos
 
 # Formatting, clippy, rustdoc, ruff and mypy, with warnings denied
-lint:
+lint: docs
     cargo fmt --all --check
     cargo fmt --manifest-path fuzz/Cargo.toml --check
     scripts/same-features.sh

@@ -28,8 +28,8 @@ on_seaweedfs() (
 
 step env PROPTEST_RNG_SEED="$seed" cargo test-quick --lib
 step env S3MQ_SIMULATION_SEEDS="$seed..$((seed + 3000))" cargo test-quick --tests seeds_
-# Here the ignored tests also run on the embedded store, and the slow simulations get all the seeds that they take.
-step env S3MQ_SIMULATION_SEEDS=0..12 scripts/test-ignored.sh target/venv
+# CI skips some of the ignored tests. Here the slow simulations also get all the seeds that they take.
+step env S3MQ_SIMULATION_SEEDS=0..200 scripts/test-ignored.sh target/venv
 step env S3MQ_TEST_PYTHON="$python" cargo test-quick --test system a_round_that_is_cut_off_after_any_request -- --ignored
 step cargo test-quick -p s3mq-layers -p timezones -- --include-ignored
 cargo build --release -p s3mq -p timezones
@@ -51,13 +51,15 @@ step "$python" scripts/capacity_check.py
 step "$python" scripts/compare_check.py
 step "$python" scripts/figures.py code-cost --dry
 step scripts/wheel.sh target/wheels
-step env S3MQ_KILLS=50 S3MQ_SEED="$seed" scripts/test-python.sh target/wheels/*.whl -k killed
+step env S3MQ_KILLS=50 S3MQ_SEED="$seed" scripts/test-python.sh target/wheels/*.whl -k 'killed or shop'
 step env S3MQ_SHOP_ROUNDS=5 S3MQ_SHOP_STORE=minio S3MQ_SEED="$seed" scripts/test-python.sh target/wheels/*.whl -k shop
+step env RUSTDOCFLAGS="-D warnings" cargo doc --release --no-deps
 step scripts/semver.sh
 step cargo test --release -p s3mq --lib five_hundred_workers -- --ignored
 step cargo test-quick -p s3mq --lib the_rates_of_error -- --ignored --nocapture
 step scripts/static.sh
 step scripts/with-kafka.sh scripts/try-image.sh target/static/s3mq
+step cargo test-kafka --lib kafka::
 step cargo build --release --features kafka
 step scripts/with-kafka.sh --brokers 3 "$python" scripts/kafka_soak.py killed frozen
 step scripts/with-kafka.sh "$python" scripts/kafka_soak.py distant quota strict

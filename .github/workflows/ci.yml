@@ -18,7 +18,7 @@ jobs:
           components: clippy, rustfmt
       - uses: Swatinem/rust-cache@v2
       - uses: mamba-org/setup-micromamba@v2
-      # Formatting, linters, rustdoc, all tests with MinIO, smoke benches.
+      # Formatting, linters, the tests with MinIO, smoke benches.
       - run: .ci/run
       - name: A smoke bench on the server of docker-compose.minio.yml
         env:
