@@ -2,5 +2,9 @@
 # Runs clippy, with warnings denied. In the release profile, it shares build scripts and macros with the build.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-cargo clippy --release --workspace --all-targets -- -D warnings
-cargo clippy --release --features kafka --config .cargo/kafka.toml --lib --test system -- -D warnings
+clippy() { cargo clippy --release --config .cargo/kafka.toml "$@" -- -D warnings; }
+# Without the feature, other code stands in for Kafka.
+clippy --lib --test commands
+clippy --features s3mq/kafka --workspace --all-targets
+# `--all-targets` leaves out the system tests.
+clippy --features s3mq/kafka --workspace --test system
