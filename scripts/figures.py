@@ -210,6 +210,9 @@ def measure(name: str, binary: Path, options: argparse.Namespace) -> bool:
     changes = (SMOKE | part.smoke if options.smoke else {}) | vars(options)
     settings = {key: changes.get(key, value) for key, value in part.settings.items()}
     is_dry = options.dry or options.smoke or "beside" in options
+    version = output(binary, "--version")
+    is_optimized = "debug build" not in version and "opt-level" not in version
+    check(is_dry or is_optimized, f"{binary} isn't fully optimized: run `cargo build --release`, or add --dry")
     with tempfile.TemporaryDirectory() as scratch:
         try:
             figures = within(part.servers, part.measure, Run(binary, Path(scratch), settings, options.smoke, is_dry))
@@ -217,7 +220,7 @@ def measure(name: str, binary: Path, options: argparse.Namespace) -> bool:
             return False
     if figures is None:
         return True
-    text = json.dumps({"machine": machine(), "version": output(binary, "--version")} | settings | figures, indent=2)
+    text = json.dumps({"machine": machine(), "version": version} | settings | figures, indent=2)
     if not is_dry:
         (RESULTS / f"{name}.json").write_text(f"{text}\n")
     try:
