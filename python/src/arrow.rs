@@ -4,14 +4,12 @@ use std::borrow::Cow;
 use std::sync::{Arc, Weak};
 
 use arrow_array::builder::{LargeBinaryBuilder, LargeStringBuilder};
-use arrow_array::cast::AsArray;
 use arrow_array::ffi::to_ffi;
 use arrow_array::ffi_stream::FFI_ArrowArrayStream;
 use arrow_array::{
     Array, ArrayRef, LargeBinaryArray, LargeStringArray, RecordBatch, RecordBatchIterator, StructArray,
 };
-use arrow_cast::cast;
-use arrow_schema::{DataType, Fields};
+use arrow_schema::Fields;
 use parking_lot::Mutex;
 use pyo3::exceptions::{PyKeyboardInterrupt, PyMemoryError};
 use pyo3::prelude::*;
@@ -19,6 +17,7 @@ use pyo3::types::PyCapsule;
 use s3mq_queue::rows::{RowError, write_json};
 use s3mq_queue::{Confirmation, Error, MessageBatch, QueueProducer, Schema};
 
+use crate::binary::{has_bytes, large_binary};
 use crate::errors::InvalidError;
 use crate::frames::{ARRAY, DATA, Frames, KEY, SCHEMA, STREAM, invalid};
 use crate::runtime::runtime;
@@ -94,17 +93,6 @@ impl Columns {
     }
 }
 
-/// Whether a type's values are bytes or text. Arrow would cast numbers too, to what nobody means.
-fn has_bytes(kind: &DataType) -> bool {
-    use DataType::*;
-    match kind {
-        Dictionary(_, values) => has_bytes(values),
-        kind => {
-            kind.is_string() || matches!(kind, Binary | LargeBinary | BinaryView | FixedSizeBinary(_) | Null)
-        }
-    }
-}
-
 /// Whether a column is an index of pandas without a name, which a frame exports once it was filtered or sorted.
 fn is_unnamed_index(name: &str) -> bool {
     let level = name.strip_prefix("__index_level_").and_then(|rest| rest.strip_suffix("__"));
@@ -127,8 +115,7 @@ fn binary(name: &str, column: &ArrayRef) -> Result<LargeBinaryArray, String> {
     if !has_bytes(column.data_type()) {
         return Err(format!("the column `{name}` is {}; cast it to binary or string", column.data_type()));
     }
-    let cast = cast(column, &DataType::LargeBinary);
-    Ok(cast.map_err(|error| format!("the column `{name}` can't be read: {error}"))?.as_binary().clone())
+    large_binary(column).map_err(|error| format!("the column `{name}` can't be read: {error}"))
 }
 
 /// Converts the key column to strings. Bytes beneath a null needn't be UTF-8.

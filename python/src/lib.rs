@@ -5,6 +5,7 @@
 //! Python drives from a thread or an event loop. `try_send` and `try_receive` spare most messages even that.
 
 mod arrow;
+mod binary;
 mod call;
 mod column_types;
 mod consumer;

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
-use arrow_array::types::Int64Type;
+use arrow_array::types::{ArrowPrimitiveType, Int8Type, Int16Type, Int32Type, Int64Type};
 use arrow_array::{
     Array, ArrayRef, BinaryArray, BooleanArray, Int64Array, RecordBatch, StringArray, StructArray,
     UInt32Array,
@@ -326,6 +326,10 @@ impl Chunk {
 
 fn as_binary(data: &ArrayRef) -> Result<BinaryArray, String> {
     match data.data_type() {
+        // `cast` copies slowly, since it isn't optimized. It still reports a column that is too large.
+        DataType::FixedSizeBinary(_) if i32::try_from(data.as_fixed_size_binary().values().len()).is_ok() => {
+            Ok(data.as_fixed_size_binary().iter().collect())
+        }
         DataType::Binary | DataType::Utf8 | DataType::FixedSizeBinary(_) => {
             let data = cast(data, &DataType::Binary).map_err(|error| error.to_string())?;
             Ok(data.as_binary().clone())
@@ -335,12 +339,17 @@ fn as_binary(data: &ArrayRef) -> Result<BinaryArray, String> {
 }
 
 fn is_addition(diff: &ArrayRef) -> Result<BooleanArray, String> {
+    fn not_negative<T: ArrowPrimitiveType<Native: Into<i64>>>(diff: &ArrayRef) -> BooleanArray {
+        diff.as_primitive::<T>()
+            .iter()
+            .map(|value| Some(value.is_none_or(|value| value.into() >= 0)))
+            .collect()
+    }
     match diff.data_type() {
-        DataType::Int8 | DataType::Int16 | DataType::Int32 | DataType::Int64 => {
-            let diff = cast(diff, &DataType::Int64).map_err(|error| error.to_string())?;
-            let diff = diff.as_primitive::<Int64Type>().iter();
-            Ok(diff.map(|value| Some(value.is_none_or(|value| value >= 0))).collect())
-        }
+        DataType::Int8 => Ok(not_negative::<Int8Type>(diff)),
+        DataType::Int16 => Ok(not_negative::<Int16Type>(diff)),
+        DataType::Int32 => Ok(not_negative::<Int32Type>(diff)),
+        DataType::Int64 => Ok(not_negative::<Int64Type>(diff)),
         other => Err(format!("its column `diff` is {other}, not a whole number")),
     }
 }

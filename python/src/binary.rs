@@ -1,0 +1,49 @@
+//! Converts Arrow's many layouts of bytes and text to one.
+
+use std::sync::Arc;
+
+use arrow_array::builder::LargeBinaryBuilder;
+use arrow_array::cast::AsArray;
+use arrow_array::{Array, LargeBinaryArray};
+use arrow_buffer::OffsetBuffer;
+use arrow_cast::cast;
+use arrow_schema::{ArrowError, DataType};
+
+/// Whether a type's values are bytes or text. Arrow would cast numbers too, to what nobody means.
+pub(crate) fn has_bytes(kind: &DataType) -> bool {
+    use DataType::*;
+    match kind {
+        Dictionary(_, values) => has_bytes(values),
+        kind => {
+            kind.is_string() || matches!(kind, Binary | LargeBinary | BinaryView | FixedSizeBinary(_) | Null)
+        }
+    }
+}
+
+/// Converts a column whose type [`has_bytes`]. The loops over its rows are here, since arrow-cast isn't optimized.
+pub(crate) fn large_binary(column: &dyn Array) -> Result<LargeBinaryArray, ArrowError> {
+    match column.data_type() {
+        DataType::Binary | DataType::Utf8 => {
+            let (offsets, values, nulls) =
+                cast(column, &DataType::Binary)?.as_binary::<i32>().clone().into_parts();
+            let offsets = OffsetBuffer::new(offsets.iter().copied().map(i64::from).collect());
+            LargeBinaryArray::try_new(offsets, values, nulls)
+        }
+        DataType::BinaryView => Ok(copy(column.as_binary_view().iter())),
+        DataType::Utf8View => Ok(copy(column.as_string_view().clone().to_binary_view().iter())),
+        DataType::FixedSizeBinary(_) => Ok(copy(column.as_fixed_size_binary().iter())),
+        DataType::Dictionary(..) => {
+            let dictionary = column.as_any_dictionary();
+            let dictionary = dictionary.with_values(Arc::new(large_binary(dictionary.values())?));
+            Ok(cast(&dictionary, &DataType::LargeBinary)?.as_binary().clone())
+        }
+        _ => Ok(cast(column, &DataType::LargeBinary)?.as_binary().clone()),
+    }
+}
+
+fn copy<'a>(values: impl ExactSizeIterator<Item = Option<&'a [u8]>> + Clone) -> LargeBinaryArray {
+    let bytes = values.clone().flatten().map(<[u8]>::len).sum();
+    let mut builder = LargeBinaryBuilder::with_capacity(values.len(), bytes);
+    builder.extend(values);
+    builder.finish()
+}
