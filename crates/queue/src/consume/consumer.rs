@@ -406,7 +406,7 @@ impl Consumer {
                 self.left_out.check(&self.lake, &layout, batch.nulls);
             }
             self.fetching = (None, since.elapsed());
-            self.head = rest.map(|rest| Next::Fetching(FetchTask(tokio::spawn(rest.run()))));
+            self.head = rest.map(|rest| Next::Fetching(FetchTask::spawn(*rest)));
             return Ok(Followed::Received(received));
         }
         match self.head.take() {

@@ -63,6 +63,12 @@ pub(super) enum Next {
 #[derive(Debug)]
 pub(super) struct FetchTask(pub JoinHandle<Result<Fetched, CoreError>>);
 
+impl FetchTask {
+    pub(super) fn spawn(fetch: Fetch) -> Self {
+        Self(tokio::spawn(fetch.run()))
+    }
+}
+
 impl Drop for FetchTask {
     fn drop(&mut self) {
         self.0.abort();
@@ -219,7 +225,7 @@ impl Follower {
                 download: None,
                 decoding: None,
             };
-            self.coming.send(Next::Fetching(FetchTask(tokio::spawn(fetch.run())))).await?;
+            self.coming.send(Next::Fetching(FetchTask::spawn(fetch))).await?;
         }
         Ok(())
     }

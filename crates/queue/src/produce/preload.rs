@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
 use s3mq_seam::random;
 use tokio::task::JoinHandle;
@@ -102,25 +103,7 @@ pub(crate) async fn preload(
                 true => Naming::Announced(After::new(&opened.metadata.id, version - 1)),
                 false => Naming::Predictable,
             };
-            async move {
-                let mut files = Vec::new();
-                for &by in epochs {
-                    let (batch, format) = (Batch::from_iter([&message]), DataFormat::default());
-                    files.push(
-                        store_batch(lake.clone(), by, format, anchor.clone(), seq, batch, naming).await?,
-                    );
-                }
-                let commit_id = random::id();
-                let entry = Bytes::from(commit_of_files(commit_id, anchor.now_us(), &files));
-                let mut committer = Committer::of_version(lake.clone(), version);
-                if committer.commit(entry.clone(), commit_id).await?.version == version {
-                    return Ok((version, entry));
-                }
-                Err(lake.cannot(
-                    "preload",
-                    format!("another writer committed version {version}; stop that writer"),
-                ))
-            }
+            add_version(lake, version, epochs, seq, message, anchor, naming)
         });
         let mut versions = versions.buffer_unordered(AT_ONCE);
         let (mut added, mut entries) = (done - before, BTreeMap::new());
@@ -142,6 +125,32 @@ pub(crate) async fn preload(
     }
     checkpoints += finished(lake, running).await?;
     Ok(Preloaded { last_version: done, checkpoints })
+}
+
+/// Commits `version` with a data file from each of `epochs`. Returns the version and its log entry.
+fn add_version<'a>(
+    lake: &'a Lake,
+    version: u64,
+    epochs: &'a [ProducerEpoch],
+    seq: u64,
+    message: Vec<u8>,
+    anchor: Anchor,
+    naming: Naming,
+) -> BoxFuture<'a, Result<(u64, Bytes), CoreError>> {
+    Box::pin(async move {
+        let mut files = Vec::new();
+        for &by in epochs {
+            let (batch, format) = (Batch::from_iter([&message]), DataFormat::default());
+            files.push(store_batch(lake.clone(), by, format, anchor.clone(), seq, batch, naming).await?);
+        }
+        let commit_id = random::id();
+        let entry = Bytes::from(commit_of_files(commit_id, anchor.now_us(), &files));
+        let mut committer = Committer::of_version(lake.clone(), version);
+        if committer.commit(entry.clone(), commit_id).await?.version == version {
+            return Ok((version, entry));
+        }
+        Err(lake.cannot("preload", format!("another writer committed version {version}; stop that writer")))
+    })
 }
 
 /// Waits for the running checkpoint, if there is one. Returns how many were made.

@@ -185,7 +185,7 @@ impl ProducerBuilder {
         self.check()?;
         self.queue.check_store(Needs::Write).await?;
         let (lake, interval) = (self.queue.lake.bound(), self.commit_interval.max(Cadence::MIN_INTERVAL));
-        let (opened, schema) = Box::pin(self.open_table(&lake)).await?;
+        let (opened, schema) = self.open_table(&lake).await?;
         let has_keys = schema.is_none()
             && self.keys != Some(false)
             && OptionalColumn::of(&opened.metadata).contains(&OptionalColumn::Key);

@@ -6,8 +6,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -140,7 +140,8 @@ impl Store {
         F: Future<Output = Result<T, E>> + Send + 'static,
     {
         let (hedging, sent) = (&self.state.hedging, Instant::now());
-        let mut first = Box::pin(send(false));
+        // The futures are trait objects, so that their set and their task aren't compiled again for each caller.
+        let mut first = send(false).boxed();
         let Some(class) = SIZE_CLASSES.iter().position(|most| bytes <= *most) else {
             return Ok((first.await?, false));
         };
@@ -158,7 +159,7 @@ impl Store {
                 () = sleep_until(due.unwrap_or(sent)), if due.is_some() => {
                     turn += 1;
                     if !hedging.is_paused() && recent.lock().spend() {
-                        hedges.push(HEDGE.scope((), Box::pin(send(true))));
+                        hedges.push(HEDGE.scope((), send(true).boxed()));
                     }
                 }
             }
@@ -168,12 +169,13 @@ impl Store {
             let first = futures::future::OptionFuture::from(is_of_a_hedge.then_some(first));
             let losers = futures::future::join(first, hedges.count());
             let losing_put = (hedge == Hedge::Put).then(|| hedging.losing_puts.subscribe());
-            tokio::spawn(async move {
+            let finish = async move {
                 match losing_put {
                     Some(_held) => drop(losers.await),
                     None => drop(timeout(LOSER_GRACE, losers).await),
                 }
-            });
+            };
+            tokio::spawn(finish.boxed());
         }
         Ok((answer?, is_of_a_hedge))
     }

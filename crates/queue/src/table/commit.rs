@@ -432,7 +432,7 @@ impl Committer {
             self.access.check(&self.lake, Some(protocol), Some(metadata))?;
         } else if entry.protocol.is_some() || entry.metadata.is_some() {
             // Whether a property counts depends on the protocol.
-            let opened = Box::pin(crate::table::open::open(&self.lake)).await?;
+            let opened = crate::table::open::open(&self.lake).await?;
             self.access.check(&self.lake, Some(&opened.protocol), Some(&opened.metadata))?;
         }
         if let Some(metadata) = &entry.metadata {

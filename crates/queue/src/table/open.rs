@@ -93,7 +93,11 @@ pub(crate) async fn open_if_there(lake: &Lake) -> Result<Option<Opened>, CoreErr
 }
 
 /// Opens an existing table. Doesn't load the list of its data files, which is long and not needed here.
-pub(crate) async fn open(lake: &Lake) -> Result<Opened, CoreError> {
+pub(crate) fn open(lake: &Lake) -> BoxFuture<'_, Result<Opened, CoreError>> {
+    Box::pin(open_unboxed(lake))
+}
+
+async fn open_unboxed(lake: &Lake) -> Result<Opened, CoreError> {
     let asked = BootInstant::now();
     let what = || format!("opening the table at {}", lake.describe());
     let latest = async {

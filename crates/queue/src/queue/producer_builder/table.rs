@@ -1,5 +1,6 @@
 //! The table of a producer: it is created if there is none, and checked against the producer's options.
 
+use futures::future::BoxFuture;
 use s3mq_rows::Schema;
 
 use super::{ProducerBuilder, check_expirable};
@@ -18,7 +19,14 @@ use crate::table::writing::{check_key, schema_for_writing};
 
 impl ProducerBuilder {
     /// Opens or creates the table. Also returns the table's schema if its messages are rows.
-    pub(super) async fn open_table(&self, lake: &Lake) -> Result<(Opened, Option<Schema>), Error> {
+    pub(super) fn open_table<'a>(
+        &'a self,
+        lake: &'a Lake,
+    ) -> BoxFuture<'a, Result<(Opened, Option<Schema>), Error>> {
+        Box::pin(self.open_table_unboxed(lake))
+    }
+
+    async fn open_table_unboxed(&self, lake: &Lake) -> Result<(Opened, Option<Schema>), Error> {
         let key = [OptionalColumn::Key.described()];
         let new = match (&self.schema, self.key.as_deref()) {
             (None, None) => Ok(NewTable::Bytes(if self.keys == Some(false) { &[] } else { &key })),

@@ -34,12 +34,12 @@ use crate::table::ownership::{check_writable, delete};
 const NICE: i32 = 10;
 
 /// Makes the checkpoint of an existing version, on a thread, a runtime and connections of its own, which end with it.
-pub(crate) async fn make_checkpoint(
+pub(crate) fn make_checkpoint(
     lake: &Lake,
     version: u64,
     options: CheckpointOptions,
-) -> CheckpointAnswer {
-    make_checkpoint_without(lake, version, options, Box::new(|_, _| false)).await
+) -> BoxFuture<'_, CheckpointAnswer> {
+    Box::pin(make_checkpoint_without(lake, version, options, Box::new(|_, _| false)))
 }
 
 /// Makes a checkpoint that leaves out the removed files that are deleted. An existing checkpoint stays as it is.
