@@ -5,15 +5,13 @@ use std::fs;
 use std::path::Path;
 
 use super::{Attempt, RateFile, RateResult, RunDirectories, Upgrade, rates_in};
+use crate::model::json;
 
 impl RateResult {
     /// The latest interrupted rate in a directory. A partial file may be truncated, so unreadable files are skipped.
     fn interrupted_in(directory: &Path) -> Option<Self> {
         let read = |RateFile { path, .. }| {
-            Some(Self {
-                file: path.with_extension(""),
-                ..serde_json::from_slice(&fs::read(&path).ok()?).ok()?
-            })
+            Some(Self { file: path.with_extension(""), ..json::parse(&fs::read(&path).ok()?).ok()? })
         };
         let partial = RateFile::all_in(directory).into_iter().filter(|file| file.is_json && file.is_partial);
         partial.filter_map(read).filter(|rate| rate.result.producer.interrupted).max_by_key(Self::origin)

@@ -11,6 +11,7 @@ pub use crate::exit::interrupted;
 use crate::exit::{Exit, Failure};
 use crate::launch::local::ROLE_VARIABLE;
 use crate::model::config::{CommitArgs, CommitInterval, ConsumerArgs, ProducerArgs, defaults};
+use crate::model::json;
 use crate::model::role::{Kind, Role};
 use crate::model::units::parse_address;
 use crate::output::metrics;
@@ -177,7 +178,7 @@ pub(super) async fn run_child(role: String, typed: Vec<OsString>) -> Result<Exit
     let wrong = |error: &dyn std::fmt::Display| {
         report(Failure::usage(format!("{ROLE_VARIABLE} is not what `s3mq bench` sets ({error}); unset it")))
     };
-    let role: Role = serde_json::from_str(&role).map_err(|error| wrong(&error))?;
+    let role: Role = json::parse(role.as_bytes()).map_err(|error| wrong(&error))?;
     let ChildArgs { storage, .. } = ChildArgs::try_parse_from(typed).map_err(|error| wrong(&error.kind()))?;
     let storage =
         StorageArgs { no_hedging: !role.info.hedging, deadlines: role.info.deadlines.requests, ..storage };

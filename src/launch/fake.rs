@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 use super::{Launcher, Worker, WorkerEvent};
 use crate::exit::Failure;
 use crate::model::events::Event;
+use crate::model::json;
 use crate::model::role::{Kind, Role};
 use crate::roles::{consumer, producer};
 use crate::transport::Topic;
@@ -93,7 +94,7 @@ impl<Script: Fn(Actor) -> Play + Send + Sync, Play: Future<Output = ()> + Send +
 {
     fn start(&self, role: &Role) -> io::Result<Box<dyn Worker>> {
         // Serialize the role, as on the way to another process.
-        let role = serde_json::from_str(&serde_json::to_string(role)?)?;
+        let role = json::parse(&serde_json::to_vec(role)?)?;
         let ((events, heard), (start, start_us), stop) =
             (mpsc::unbounded_channel(), watch::channel(0), CancellationToken::new());
         let end = producer::EarlyEnd::default();

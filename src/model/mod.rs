@@ -7,6 +7,7 @@ pub(crate) mod cost;
 pub(crate) mod events;
 pub(crate) mod fleet;
 pub(crate) mod groups;
+pub(crate) mod json;
 pub(crate) mod kafka;
 pub(crate) mod lease;
 pub(crate) mod result;

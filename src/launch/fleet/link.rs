@@ -18,6 +18,7 @@ use tokio::time::timeout;
 use super::run::Run;
 use super::{HEARTBEAT, HeartbeatMonitor, POLL, locked, no_heartbeat, pause};
 use crate::exit::Failure;
+use crate::model::json;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Envelope {
@@ -128,7 +129,7 @@ async fn read<T: DeserializeOwned>(
         }
         let new = locked(&outbox.letter).merge_reply(theirs);
         for message in new.ok_or_else(|| run.damaged(name, "messages are missing"))? {
-            let message = serde_json::from_str(message.get()).map_err(|error| run.damaged(name, error))?;
+            let message = json::parse(message.get().as_bytes()).map_err(|error| run.damaged(name, error))?;
             let _ = deliver.send(Ok(message));
         }
         pause(POLL).await;
