@@ -23,6 +23,8 @@ pub(crate) fn has_bytes(kind: &DataType) -> bool {
 /// Converts a column whose type [`has_bytes`]. The loops over its rows are here, since arrow-cast isn't optimized.
 pub(crate) fn large_binary(column: &dyn Array) -> Result<LargeBinaryArray, ArrowError> {
     match column.data_type() {
+        // Arrow imports an empty slice with an offset beyond its values, which `try_new` would refuse.
+        _ if column.is_empty() => Ok(LargeBinaryArray::new_null(0)),
         DataType::Binary | DataType::Utf8 => {
             let (offsets, values, nulls) =
                 cast(column, &DataType::Binary)?.as_binary::<i32>().clone().into_parts();
@@ -35,6 +37,7 @@ pub(crate) fn large_binary(column: &dyn Array) -> Result<LargeBinaryArray, Arrow
         DataType::Dictionary(..) => {
             let dictionary = column.as_any_dictionary();
             let dictionary = dictionary.with_values(Arc::new(large_binary(dictionary.values())?));
+            // This cast only calls `take` of arrow-select, which is optimized.
             Ok(cast(&dictionary, &DataType::LargeBinary)?.as_binary().clone())
         }
         _ => Ok(cast(column, &DataType::LargeBinary)?.as_binary().clone()),

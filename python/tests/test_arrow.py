@@ -16,27 +16,33 @@ from s3mq.testing import Store
 
 
 def test_every_layout_of_bytes_is_sent(queue: s3mq.Queue) -> None:
+    # A view holds up to 12 bytes itself, and points to longer values.
+    a, b = "a" * 13, "b" * 13
     kinds = [
         pa.binary(),
         pa.large_binary(),
         pa.binary_view(),
-        pa.binary(1),
+        pa.binary(13),
         pa.string(),
         pa.large_string(),
         pa.string_view(),
     ]
-    columns = [pa.array(["-", "a", "b"], kind) for kind in kinds] + [pa.array(["-", "a", "b"]).dictionary_encode()]
+    values = ["-" * 13, a, b, None]
+    columns = [pa.array(values, kind) for kind in kinds]
+    columns += [pa.array(values).dictionary_encode(null_encoding=nulls) for nulls in ("mask", "encode")]
     with queue.producer(commit_interval=NEVER) as producer:
         for column in columns:
-            producer.send_batch(pa.record_batch({"data": column, "key": column}).slice(1))
+            rows = pa.record_batch({"data": column[:3], "key": column[1:]})
+            producer.send_batch(rows.slice(1))
+            producer.send_batch(rows.slice(2, 0))
         producer.send_batch(pa.table({"key": pa.chunked_array([["x"], [None]], pa.string()), "data": ["c", "d"]}))
         producer.send_batch(pa.table({"key": [None], "data": ["e"]}))
         producer.send_batch(pa.array(["f"]))
         producer.send_batch(pa.table({"data": pa.chunked_array([], pa.string())}))
     with queue.consumer() as consumer:
         batch = next(consumer.batches())
-    assert batch.data == [letter.encode() for letter in "ab" * len(columns) + "cdef"]
-    assert batch.key == [*"ab" * len(columns), "x", None, None, None]
+    assert batch.data == [text.encode() for text in [a, b] * len(columns) + list("cdef")]
+    assert batch.key == [*[b, None] * len(columns), "x", None, None, None]
     assert pa.table(batch).to_pydict() == pa.record_batch(batch).to_pydict() == {"key": batch.key, "data": batch.data}
     assert pa.RecordBatchReader.from_stream(batch).read_all().num_rows == len(batch)
 
