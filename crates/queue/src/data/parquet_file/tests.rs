@@ -115,6 +115,18 @@ fn strings_retractions_and_nulls_of_other_writers_are_understood() {
     assert!(decoded.chunks.iter().all(|chunk| chunk.seq.is_none()));
 }
 
+#[test]
+fn only_a_negative_diff_retracts_whatever_its_width() {
+    use arrow_schema::DataType::{Int8, Int16, Int32, Int64};
+    for width in [Int8, Int16, Int32, Int64] {
+        let data: ArrayRef = Arc::new(StringArray::from(vec!["a", "b", "c", "d"]));
+        let diff =
+            arrow_cast::cast(&Int64Array::from(vec![Some(1), Some(-1), Some(0), None]), &width).unwrap();
+        let decoded = decode(foreign(vec![("data", data), ("diff", diff)]), None).unwrap();
+        assert_eq!(messages(&decoded), [b"a", b"c", b"d"], "{width}");
+    }
+}
+
 /// A file as releases before 0.1.4 wrote it, in which damage reaches the decoder.
 fn without_checksum(file: &[u8]) -> Bytes {
     let mut file = file.to_vec();
