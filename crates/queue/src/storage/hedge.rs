@@ -140,7 +140,7 @@ impl Store {
         F: Future<Output = Result<T, E>> + Send + 'static,
     {
         let (hedging, sent) = (&self.state.hedging, Instant::now());
-        // The futures are trait objects, so that their set and their task aren't compiled again for each caller.
+        // Trait objects keep `FuturesUnordered` and the spawned task from being compiled again for each caller.
         let mut first = send(false).boxed();
         let Some(class) = SIZE_CLASSES.iter().position(|most| bytes <= *most) else {
             return Ok((first.await?, false));

@@ -326,7 +326,7 @@ impl Chunk {
 
 fn as_binary(data: &ArrayRef) -> Result<BinaryArray, String> {
     match data.data_type() {
-        // `cast` copies slowly, since it isn't optimized. It still reports a column that is too large.
+        // arrow-cast isn't optimized, so the copy is made here. A column over 2 GiB gets its error from `cast` below.
         DataType::FixedSizeBinary(_) if i32::try_from(data.as_fixed_size_binary().values().len()).is_ok() => {
             Ok(data.as_fixed_size_binary().iter().collect())
         }
