@@ -77,7 +77,9 @@ unittest.TestCase().assertRaises(CommitFailedError, earlier.delete, "customer = 
 
 async fn the_procedure_of_the_manual_leaves_no_copy(store: &TestStore) {
     let lake = &lake(store, "erasing");
-    let page = for_table(include_str!("../../../../examples/erasing.md"), store, lake).replace("c17", PERSON);
+    // The person is replaced first, since the table's random name may contain "c17" too.
+    let page = include_str!("../../../../examples/erasing.md").replace("c17", PERSON);
+    let page = for_table(&page, store, lake);
     let blocks: Vec<_> = page.split("```").filter_map(|block| block.strip_prefix("python")).collect();
     let [prepare, delete, by_key, by_content, vacuum] = blocks[..] else { panic!("{blocks:?}") };
     let python = |script: &[&str]| run_python(store, &prefix(lake), &script.concat());
