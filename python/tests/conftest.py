@@ -28,8 +28,10 @@ def rule(action: str, key: str, method: str = "PUT") -> str:
     return f"[[rule]]\nmethod = '{method}'\nkey = '{key}'\n{action}\n"
 
 
-# The table is created, and no message is ever committed.
-STALL = rule("action = 'stall'", "*01.json")
+FIRST_COMMIT = "*/_delta_log/*01.json"
+# With either rule, the table is created, and no message is ever committed.
+STALL = rule("action = 'stall'", FIRST_COMMIT)
+DENY = rule("action = 'status'\nstatus = 403", FIRST_COMMIT)
 
 
 def snippets(page: str, *, of_servers: bool = False) -> list[str]:

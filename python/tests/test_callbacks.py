@@ -7,7 +7,7 @@ from collections.abc import Callable
 from functools import partial
 
 import pytest
-from conftest import NEVER, PATIENCE, Run, end, rule
+from conftest import DENY, NEVER, PATIENCE, Run, end
 
 import s3mq
 import s3mq.aio
@@ -61,13 +61,13 @@ def test_callbacks_have_run_in_asyncio_also_after_one_that_raises(store: Store, 
 
 
 @ENDS
-@pytest.mark.parametrize("store", [rule("action = 'status'\nstatus = 403", "*01.json")], indirect=True, ids=["403"])
+@pytest.mark.parametrize("store", [DENY], indirect=True, ids=["403"])
 def test_callbacks_have_run_when_a_failure_is_raised(queue: s3mq.Queue, method: str) -> None:
     called: list[s3mq.Confirmation] = []
-    with pytest.raises(s3mq.Error, match="403"), queue.producer(commit_interval=NEVER) as producer:
+    with pytest.raises(s3mq.Error, match="status 403"), queue.producer(commit_interval=NEVER) as producer:
         for _ in range(50):
             producer.send("a").add_done_callback(slow(called))
-        with pytest.raises(s3mq.Error, match="403"):
+        with pytest.raises(s3mq.Error, match="status 403"):
             getattr(producer, method)()
         count = len(called)
     assert count == 50

@@ -4,7 +4,7 @@ import signal
 import textwrap
 
 import pytest
-from conftest import STALL, Run, end, line, receive, rule, send
+from conftest import DENY, STALL, Run, end, line, receive, send
 
 import s3mq
 
@@ -105,24 +105,24 @@ def test_the_exit_closes_what_is_open_beside_greenlets_that_wait(python: Run, qu
         assert receive(billing).data == b"b"
 
 
-@pytest.mark.parametrize("store", [rule("action = 'status'\nstatus = 403", "*01.json")], indirect=True, ids=["403"])
+@pytest.mark.parametrize("store", [DENY], indirect=True, ids=["403"])
 def test_records_are_logged_while_no_call_waits(python: Run) -> None:
     code = """
         import logging, threading
         logged = threading.Event()
-        logging.getLogger("s3mq").addFilter(lambda record: "403" in record.getMessage() and logged.set())
+        logging.getLogger("s3mq").addFilter(lambda record: "status 403" in record.getMessage() and logged.set())
         queue.producer().send("a")
         print(logged.wait(120))
     """
     assert end(python(patched(code)))[:2] == (0, "True\n")
 
 
-@pytest.mark.parametrize("store", [rule("action = 'status'\nstatus = 403", "*01.json")], indirect=True, ids=["403"])
+@pytest.mark.parametrize("store", [DENY], indirect=True, ids=["403"])
 def test_records_are_logged_if_only_the_pool_has_used_s3mq(python: Run) -> None:
     code = """
         import gevent, logging, s3mq
         logged = []
-        logging.getLogger("s3mq").addFilter(lambda record: "403" in record.getMessage() and logged.append(record))
+        logging.getLogger("s3mq").addFilter(lambda record: "status 403" in record.getMessage() and logged.append(1))
         gevent.get_hub().threadpool.apply(lambda: s3mq.Queue("orders").producer().send("a"))
         while not logged:
             gevent.sleep(0.01)

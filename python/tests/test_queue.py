@@ -11,7 +11,7 @@ from datetime import datetime, timedelta, timezone
 from typing import Any
 
 import pytest
-from conftest import NEVER, PATIENCE, receive, rule, send
+from conftest import DENY, NEVER, PATIENCE, receive, rule, send
 
 import s3mq
 import s3mq.aio
@@ -56,11 +56,11 @@ def test_the_interval_commits_and_callbacks_come_in_order(queue: s3mq.Queue, gro
     assert called == sent
 
 
-@pytest.mark.parametrize("store", [rule("action = 'status'\nstatus = 403", "*01.json")], indirect=True)
+@pytest.mark.parametrize("store", [DENY], indirect=True)
 def test_a_refused_commit_is_raised_by_all_that_waits_for_it(queue: s3mq.Queue) -> None:
     producer = queue.producer(commit_interval=0)
     confirmation = producer.send("a")
-    assert "403" in str(confirmation.exception()) and confirmation.done()
+    assert "status 403" in str(confirmation.exception()) and confirmation.done()
     calls: list[Callable[[], object]] = [
         confirmation.result,
         lambda: producer.send("b"),
@@ -68,7 +68,7 @@ def test_a_refused_commit_is_raised_by_all_that_waits_for_it(queue: s3mq.Queue) 
         producer.close,
     ]
     for call in calls:
-        with pytest.raises(s3mq.Error, match="403"):
+        with pytest.raises(s3mq.Error, match="status 403"):
             call()
 
 

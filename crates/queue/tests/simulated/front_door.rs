@@ -121,7 +121,9 @@ async fn tasks_that_share_a_producer_keep_their_order_through_full_batches() {
 
 #[s3mq_testkit::test]
 async fn a_store_that_commits_nothing_holds_the_sender_up() {
-    let server = server("[[rule]]\nmethod = 'PUT'\nkey = '*01.json'\naction = 'status'\nstatus = 503").await;
+    let server =
+        server("[[rule]]\nmethod = 'PUT'\nkey = '*/_delta_log/*01.json'\naction = 'status'\nstatus = 503")
+            .await;
     let producer = queue(&server).await.producer().max_batch_bytes(1).open().await.unwrap();
     // Four batches in flight, one at the pipeline's door, one that waits for that place, and the open one.
     for _ in 0..7 {
@@ -133,12 +135,17 @@ async fn a_store_that_commits_nothing_holds_the_sender_up() {
 
 #[s3mq_testkit::test]
 async fn a_refused_commit_fails_its_confirmation_and_no_earlier_one() {
-    let server = server("[[rule]]\nmethod = 'PUT'\nkey = '*02.json'\naction = 'status'\nstatus = 403").await;
+    let server =
+        server("[[rule]]\nmethod = 'PUT'\nkey = '*/_delta_log/*02.json'\naction = 'status'\nstatus = 403")
+            .await;
     let producer = queue(&server).await.producer().commit_interval(Duration::ZERO).open().await.unwrap();
     let first = producer.send("a").await.unwrap();
     first.clone().await.unwrap();
     let error = producer.send("b").await.unwrap().await.unwrap_err();
-    assert!(error.to_string().contains("403") && std::error::Error::source(&error).is_some(), "{error}");
+    assert!(
+        error.to_string().contains("status 403") && std::error::Error::source(&error).is_some(),
+        "{error}"
+    );
     first.await.unwrap();
     for later in [producer.send("c").await.map(drop), producer.flush().await, producer.close().await] {
         assert_eq!(later.unwrap_err().to_string(), error.to_string());
@@ -272,7 +279,7 @@ async fn a_subscriber_needs_no_permission_to_write_beside_the_table() {
         server("[[rule]]\nmethod = 'PUT'\nkey = '*preflight*'\naction = 'status'\nstatus = 403").await;
     let queue = queue(&server).await;
     queue.subscription("billing").open().await.unwrap().close().await.unwrap();
-    assert!(queue.producer().open().await.unwrap_err().to_string().contains("403"));
+    assert!(queue.producer().open().await.unwrap_err().to_string().contains("status 403"));
 }
 
 #[s3mq_testkit::test]

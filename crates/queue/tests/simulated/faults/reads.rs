@@ -41,7 +41,10 @@ async fn a_file_that_is_refused_while_others_come_is_named() {
     let error = consumer.next_or_nothing().await.unwrap_err();
     assert!(matches!(error, QueueError::Request { .. }), "{error}");
     let text = error.to_string();
-    assert!(text.starts_with("GET of data file s3://s3mq/queue/part-") && text.contains("500"), "{text}");
+    assert!(
+        text.starts_with("GET of data file s3://s3mq/queue/part-") && text.contains("answers 500"),
+        "{text}"
+    );
     assert!(text.contains("check the store's health"), "{text}");
 }
 
