@@ -20,7 +20,7 @@ pub(crate) fn has_bytes(kind: &DataType) -> bool {
     }
 }
 
-/// Converts a column whose type [`has_bytes`]. The loops over its rows are here, since arrow-cast isn't optimized.
+/// Converts a column of bytes or text to `LargeBinary`. The loops over rows are here, since arrow-cast isn't optimized.
 pub(crate) fn large_binary(column: &dyn Array) -> Result<LargeBinaryArray, ArrowError> {
     match column.data_type() {
         // Arrow imports an empty slice with an offset beyond its values, which `try_new` would refuse.

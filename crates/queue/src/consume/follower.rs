@@ -64,7 +64,7 @@ pub(super) enum Next {
 pub(super) struct FetchTask(pub JoinHandle<Result<Fetched, CoreError>>);
 
 impl FetchTask {
-    /// Starts the fetch. Spawning it in an `async fn` would compile it again in each crate that consumes.
+    /// Starts the fetch. Spawning it in an `async fn` would compile it again in each crate that uses a consumer.
     pub(super) fn spawn(fetch: Fetch) -> Self {
         Self(tokio::spawn(fetch.run()))
     }
