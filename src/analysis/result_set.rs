@@ -34,7 +34,14 @@ impl Sweep {
         upgrade: Upgrade,
         prefers: Preference,
     ) -> Result<Self, String> {
-        let (rates, notes) = rates_and_notes(directory, upgrade, prefers)?;
+        let (rates, mut notes) = rates_and_notes(directory, upgrade, prefers)?;
+        // The oldest results don't name their build.
+        if rates.iter().any(|rate| !matches!(rate.run.build_profile.as_str(), "release" | "")) {
+            notes.push(format!(
+                "{} was measured by a build that isn't fully optimized; measure again with `cargo run --release`",
+                directory.display()
+            ));
+        }
         // If a sweep was resumed with another objective, its highest rate has the later one.
         let context = rates.last().map(|rate| RunContext::new(&rate.run));
         let context =

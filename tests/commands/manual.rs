@@ -1,8 +1,11 @@
 //! What the program says of itself, `check`, and `serve`.
 
-use rustix::process::Signal;
+use std::fs;
 
-use crate::support::harness::s3mq;
+use rustix::process::Signal;
+use serde_json::Value;
+
+use crate::support::harness::{SLOW_BUILD, s3mq};
 use crate::support::store::{Store, VARIABLES};
 
 const COMMANDS: [&str; 7] = ["bench", "producer", "consumer", "serve", "check", "preload", "maintain"];
@@ -26,6 +29,26 @@ fn the_version_and_the_results_say_how_the_binary_was_built() {
         let is_known = commit.len() >= 7 && commit.chars().all(|c| c.is_ascii_hexdigit());
         printed.check(is_known || commit == "unknown commit", "no commit is named");
         assert_eq!(run["build_profile"], profile);
+    }
+}
+
+#[test]
+fn a_report_warns_of_results_whose_build_was_not_fully_optimized() {
+    let bench =
+        s3mq("bench --rate 100 --duration 100ms --commit-interval 50ms --quiet --output-dir out").run();
+    let file = bench.exits(0).path("out/100.json");
+    let mut result: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+    // The oldest results don't name their build.
+    for (profile, is_slow) in [("debug", true), ("opt-level 1", true), ("release", false), ("", false)] {
+        result["run"]["build_profile"] = profile.into();
+        fs::write(&file, result.to_string()).unwrap();
+        let report = s3mq("report out").in_directory_of(&bench).run();
+        assert_eq!(report.exits(0).stderr.contains(SLOW_BUILD), is_slow, "{profile}");
+        assert_eq!(
+            fs::read_to_string(bench.path("report.html")).unwrap().contains(SLOW_BUILD),
+            is_slow,
+            "{profile}"
+        );
     }
 }
 

@@ -28,6 +28,9 @@ pub(crate) const DEADLINE: Duration = Duration::from_secs(if crate::MAY_BE_STARV
 /// the warm-up, unless there is none.
 pub(crate) const EARLY: &str = "--arrival=burst";
 
+/// Part of the warning that `report` gives for the results of the quick build.
+pub(crate) const SLOW_BUILD: &str = "a build that isn't fully optimized";
+
 /// Tests all cases at the same time. For cases that mostly wait.
 pub(crate) fn at_once<T: Send>(cases: impl IntoIterator<Item = T>, test: impl Fn(T) + Sync) {
     std::thread::scope(|scope| {
@@ -375,7 +378,7 @@ impl Finished {
         self.stdout.clone() + &plain
     }
 
-    /// The lines of standard error, without progress and the warnings that a slow machine causes.
+    /// The lines of standard error, without progress and the warnings that a slow machine or build causes.
     pub(crate) fn complaints(&self) -> Vec<&str> {
         static PROGRESS: LazyLock<Regex> = LazyLock::new(|| {
             let patterns = [
@@ -392,6 +395,7 @@ impl Finished {
                 "GETs take about 40 ms",
                 "the store took longer than 2 s",
                 "older than this consumer",
+                SLOW_BUILD,
             ]);
             let is_stall = has_any(&["(the stall timeout)", "the store answers again", "takes long to "]);
             !line.starts_with("error: ") && (is_progress || is_delay || is_stall && crate::MAY_BE_STARVED)
