@@ -3,7 +3,6 @@
 use std::fs;
 
 use rustix::process::Signal;
-use serde_json::Value;
 
 use crate::support::harness::{SLOW_BUILD, s3mq};
 use crate::support::store::{Store, VARIABLES};
@@ -37,18 +36,14 @@ fn a_report_warns_of_results_whose_build_was_not_fully_optimized() {
     let bench =
         s3mq("bench --rate 100 --duration 100ms --commit-interval 50ms --quiet --output-dir out").run();
     let file = bench.exits(0).path("out/100.json");
-    let mut result: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+    let mut result = bench.json("out/100.json");
     // The oldest results don't name their build.
     for (profile, is_slow) in [("debug", true), ("opt-level 1", true), ("release", false), ("", false)] {
         result["run"]["build_profile"] = profile.into();
         fs::write(&file, result.to_string()).unwrap();
         let report = s3mq("report out").in_directory_of(&bench).run();
         assert_eq!(report.exits(0).stderr.contains(SLOW_BUILD), is_slow, "{profile}");
-        assert_eq!(
-            fs::read_to_string(bench.path("report.html")).unwrap().contains(SLOW_BUILD),
-            is_slow,
-            "{profile}"
-        );
+        assert_eq!(bench.read("report.html").contains(SLOW_BUILD), is_slow, "{profile}");
     }
 }
 
