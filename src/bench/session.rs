@@ -5,8 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
+use chrono::{DateTime, SecondsFormat};
 use tokio_util::sync::CancellationToken;
 
 use super::{BenchError, Config, Console, PreviousResults, Sweep};
@@ -127,6 +126,6 @@ impl Session {
 
 /// The current time, as in RFC 3339.
 pub(crate) fn now() -> String {
-    let now = OffsetDateTime::from_unix_timestamp(s3mq_clock::wall_us() / 1_000_000);
-    now.ok().and_then(|now| now.format(&Rfc3339).ok()).unwrap_or_default()
+    let now = DateTime::from_timestamp_micros(s3mq_clock::wall_us()).unwrap_or_default();
+    now.to_rfc3339_opts(SecondsFormat::Secs, true)
 }

@@ -4,8 +4,8 @@ use std::io;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use chrono::{DateTime, Datelike, SecondsFormat};
 use serde::Serialize;
-use time::OffsetDateTime;
 
 use super::output::Output;
 use crate::output::console::warn;
@@ -42,10 +42,12 @@ struct Envelope<'a> {
 
 /// Formats a time in UTC and always with milliseconds, so that times sort as text. `None` beyond the years 1970 to 9999.
 fn rfc3339(time: SystemTime) -> Option<String> {
-    let ns = time.duration_since(UNIX_EPOCH).ok()?.as_nanos();
-    let time = OffsetDateTime::from_unix_timestamp_nanos(ns.try_into().ok()?).ok()?;
-    let (hour, minute, second, ms) = time.to_hms_milli();
-    Some(format!("{}T{hour:02}:{minute:02}:{second:02}.{ms:03}Z", time.date()))
+    let ms = time.duration_since(UNIX_EPOCH).ok()?.as_millis();
+    let time = DateTime::from_timestamp_millis(ms.try_into().ok()?)?;
+    if time.year() > 9999 {
+        return None;
+    }
+    Some(time.to_rfc3339_opts(SecondsFormat::Millis, true))
 }
 
 /// Writes messages to standard output. It blocks while the reader is behind.
@@ -157,6 +159,8 @@ mod tests {
     fn times_have_one_width() {
         let at = |ms| rfc3339(UNIX_EPOCH + std::time::Duration::from_millis(ms));
         assert_eq!(at(1_767_323_045_060).unwrap(), "2026-01-02T03:04:05.060Z");
+        assert_eq!(at(253_402_300_799_999).unwrap(), "9999-12-31T23:59:59.999Z");
+        assert_eq!(at(253_402_300_800_000), None);
         assert_eq!(at(1 << 60), None);
     }
 }

@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 use std::path::Path;
 
-use time::OffsetDateTime;
+use chrono::DateTime;
 use toml::Value;
 
 use super::Profile;
@@ -536,6 +536,6 @@ fn about(ms: i64) -> String {
 }
 
 fn utc(ms: i64) -> String {
-    let time = OffsetDateTime::from_unix_timestamp(ms / 1000).unwrap_or(OffsetDateTime::UNIX_EPOCH);
-    format!("{} {:02}:{:02} UTC", time.date(), time.hour(), time.minute())
+    let time = DateTime::from_timestamp_millis(ms).unwrap_or_default();
+    time.format("%Y-%m-%d %H:%M UTC").to_string()
 }
