@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use metrics::gauge;
 use tokio::task::JoinSet;
 
+use crate::output::metrics;
 use s3mq_queue::ErrorKind;
 use s3mq_queue::command::Monitor;
 
@@ -17,14 +17,14 @@ pub(super) fn watch(mut monitor: Monitor) -> JoinSet<()> {
         loop {
             let pause = match monitor.backlog().await {
                 Ok(backlog) => {
-                    gauge!("s3mq_subscription_backlog").set(backlog as f64);
+                    metrics::set_backlog(Some(backlog));
                     BACKLOG_EVERY
                 }
                 // This consumer is about to create the subscription.
                 Err(error) if error.kind() == ErrorKind::NotFound => Duration::from_millis(500),
                 Err(error) => {
                     tracing::warn!("the backlog is not known: {error}");
-                    gauge!("s3mq_subscription_backlog").set(f64::NAN);
+                    metrics::set_backlog(None);
                     BACKLOG_EVERY
                 }
             };

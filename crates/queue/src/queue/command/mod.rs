@@ -21,3 +21,8 @@ pub use crate::log::ranges::{RANGE_BYTES, ranges_of};
 pub use crate::produce::batcher::Batcher;
 pub use crate::produce::producer::ProducerOptions as ProducerSettings;
 pub use crate::subscription::SubscriptionOptions as SubscriptionSettings;
+
+/// The page and the metrics with which the roles of a bench answer Prometheus.
+pub mod prometheus {
+    pub use crate::queue::prometheus::{Kind, Metric, Page, catalog, with_label};
+}

@@ -1,0 +1,188 @@
+//! The metrics of all that a queue has opened, in Prometheus's text format 0.0.4.
+//!
+//! Producers or consumers with the same labels share their series. The counts of a dropped producer or
+//! consumer stay. Otherwise the sum would fall, which Prometheus takes for a restart.
+
+pub mod catalog;
+mod page;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+pub use self::page::{Kind, Metric, Page, with_label};
+use super::{ConsumerMetrics, ProducerMetrics, Queue, StoreMetrics};
+use crate::log::lake::Lake;
+
+/// The metrics of these queues and of all that they have opened, as one page for Prometheus, with the labels `table` and
+/// `subscription`. Serve it as `text/plain; version=0.0.4`.
+///
+/// This call sends no request and doesn't wait. From the first call on, each subscription also counts its
+/// backlog in the background, every 5 s, for the later pages.
+pub fn prometheus_text<'a>(queues: impl IntoIterator<Item = &'a Queue>) -> String {
+    let (mut page, mut seen) = (Page::default(), Vec::new());
+    for Queue { registry, .. } in queues {
+        if !seen.contains(&Arc::as_ptr(registry)) {
+            seen.push(Arc::as_ptr(registry));
+            registry.add_to(&mut page);
+        }
+    }
+    page.to_string()
+}
+
+impl Queue {
+    /// Adds to the page's count of the lines that `s3mq send` has rejected.
+    #[doc(hidden)]
+    pub fn count_rejected(&self, lines: u64) {
+        self.registry.sources.lock().ended.add(
+            catalog::REJECTED,
+            &with_label("", "table", &self.url()),
+            lines as f64,
+        );
+    }
+}
+
+/// The producers and consumers of a queue, its clones and its dead letters.
+pub(super) struct Registry {
+    lake: Lake,
+    sources: Mutex<Sources>,
+    is_watched: watch::Sender<bool>,
+}
+
+type Source = Box<dyn Fn(&mut Page) + Send + Sync>;
+
+#[derive(Default)]
+struct Sources {
+    open: BTreeMap<u64, Source>,
+    serial: u64,
+    /// The totals of the producers and consumers that were dropped.
+    ended: Page,
+}
+
+/// Keeps a producer or consumer on the page.
+#[derive(Debug)]
+pub(super) struct Registration(Arc<Registry>, u64);
+
+impl Registry {
+    pub(super) fn new(lake: &Lake) -> Arc<Self> {
+        Arc::new(Self {
+            lake: lake.clone(),
+            sources: Mutex::default(),
+            is_watched: watch::Sender::new(false),
+        })
+    }
+
+    pub(super) fn register(
+        self: &Arc<Self>,
+        source: impl Fn(&mut Page) + Send + Sync + 'static,
+    ) -> Registration {
+        let mut sources = self.sources.lock();
+        sources.serial += 1;
+        let serial = sources.serial;
+        sources.open.insert(serial, Box::new(source));
+        Registration(self.clone(), serial)
+    }
+
+    /// Waits until the metrics page is first requested.
+    pub(super) async fn until_watched(&self) {
+        let _ = self.is_watched.subscribe().wait_for(|is_watched| *is_watched).await;
+    }
+
+    fn add_to(&self, page: &mut Page) {
+        self.is_watched.send_replace(true);
+        page.add_store(&self.lake.describe(), &StoreMetrics::new(self.lake.store()));
+        let sources = self.sources.lock();
+        sources.open.values().for_each(|source| source(page));
+        page.add_totals(&sources.ended);
+    }
+}
+
+impl fmt::Debug for Registry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Registry").finish_non_exhaustive()
+    }
+}
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        let (mut sources, mut last) = (self.0.sources.lock(), Page::default());
+        if let Some(source) = sources.open.remove(&self.1) {
+            source(&mut last);
+            sources.ended.add_totals(&last);
+        }
+    }
+}
+
+/// What a subscription has on the page beside its [`ConsumerMetrics`].
+pub(super) struct SubscriptionFigures<'a> {
+    pub name: &'a str,
+    pub backlog: Option<u64>,
+    pub cursor_writes: u64,
+    pub waits: u64,
+}
+
+impl Page {
+    fn add_store(&mut self, table: &str, store: &StoreMetrics) {
+        let labels = with_label("", "table", table);
+        self.add(catalog::IS_ANSWERING, &labels, store.is_answering.into());
+        self.add(catalog::UNANSWERED, &labels, store.unanswered.as_secs_f64());
+        for row in &store.requests.rows {
+            let labels = with_label(&labels, "purpose", row.purpose.into());
+            self.add(catalog::REQUESTS, &labels, row.attempts as f64);
+            self.add(catalog::FAILED_REQUESTS, &labels, row.failed as f64);
+        }
+    }
+
+    pub(super) fn add_producer(&mut self, table: &str, producer: &ProducerMetrics) {
+        let labels = with_label("", "table", table);
+        self.add(catalog::MESSAGES, &with_label(&labels, "role", "producer"), producer.sent as f64);
+        self.add(catalog::PENDING, &labels, producer.pending as f64);
+        self.add(catalog::FAILED, &labels, producer.failed as f64);
+    }
+
+    pub(super) fn add_consumer(&mut self, table: &str, consumer: &ConsumerMetrics) {
+        self.add_deliveries(
+            &with_label("", "table", table),
+            consumer,
+            [catalog::CONSUMER_PERMITS, catalog::CONSUMER_WAITED],
+        );
+    }
+
+    pub(super) fn add_subscription(
+        &mut self,
+        table: &str,
+        consumer: &ConsumerMetrics,
+        more: &SubscriptionFigures<'_>,
+    ) {
+        let labels = with_label(&with_label("", "table", table), "subscription", more.name);
+        self.add_deliveries(&labels, consumer, [catalog::PERMITS, catalog::WAITED]);
+        self.add(catalog::OLDEST, &labels, consumer.oldest_unacknowledged.unwrap_or_default().as_secs_f64());
+        let counts = [
+            (catalog::ACKNOWLEDGED, consumer.acknowledged),
+            (catalog::REFUSED, consumer.refused),
+            (catalog::REDELIVERED, consumer.redelivered),
+            (catalog::BURIED, consumer.buried),
+            (catalog::UNACKNOWLEDGED, consumer.unacknowledged),
+            (catalog::AWAITING, consumer.awaiting_redelivery),
+            (catalog::CURSOR_WRITES, more.cursor_writes),
+            (catalog::WAITS, more.waits),
+        ];
+        for (metric, count) in counts.into_iter().chain(more.backlog.map(|count| (catalog::BACKLOG, count))) {
+            self.add(metric, &labels, count as f64);
+        }
+    }
+
+    fn add_deliveries(&mut self, labels: &str, consumer: &ConsumerMetrics, [permits, waited]: [Metric; 2]) {
+        self.add(catalog::MESSAGES, &with_label(labels, "role", "consumer"), consumer.delivered as f64);
+        self.add(catalog::LAG, labels, consumer.lag.as_secs_f64());
+        self.add(catalog::HAS_TABLE, labels, consumer.has_table.into());
+        let wanted = if consumer.permits == usize::MAX { f64::INFINITY } else { consumer.permits as f64 };
+        self.add(permits, labels, wanted);
+        for (reason, time) in &consumer.waited {
+            self.add(waited, &with_label(labels, "reason", reason.into()), time.as_secs_f64());
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! The metrics of a role, which follow the events that it reports.
+
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+
+use crate::measure::LatencySummary;
+use crate::model::events::{Event, SubscriptionSummary};
+use s3mq_queue::command::prometheus::{Kind, Metric, Page, catalog, with_label};
+
+const SEND_DELAY: Metric = Metric {
+    name: "s3mq_send_delay_seconds",
+    kind: Kind::Summary,
+    help: "Time from due to sent, in the latest interval with messages",
+};
+
+const COMMIT_TIME: Metric = Metric {
+    name: "s3mq_commit_seconds",
+    kind: Kind::Summary,
+    help: "Duration of commits, in the latest interval with one",
+};
+
+const LATENCY: Metric = Metric {
+    name: "s3mq_latency_seconds",
+    kind: Kind::Summary,
+    help: "Time from due to received, in the latest interval with messages",
+};
+
+const RECEIVER_PERMITS: Metric = Metric { help: "Messages that a receiver has room for", ..catalog::PERMITS };
+
+/// The metrics of this process. They exist only if they are served.
+static METRICS: OnceLock<Mutex<RoleMetrics>> = OnceLock::new();
+
+static IS_AWAITED: OnceLock<Box<dyn Fn() -> bool + Send + Sync>> = OnceLock::new();
+
+pub(super) fn start_collecting() {
+    METRICS.get_or_init(Mutex::default);
+}
+
+fn metrics() -> Option<MutexGuard<'static, RoleMetrics>> {
+    let metrics = METRICS.get()?;
+    Some(metrics.lock().unwrap_or_else(PoisonError::into_inner))
+}
+
+/// The text that Prometheus reads.
+pub(super) fn page() -> String {
+    metrics().map(|metrics| metrics.page.to_string()).unwrap_or_default()
+}
+
+/// Sets how to find out whether messages may be held up in the transport, which tells a stuck consumer from an idle one.
+pub(crate) fn watch_transport(is_awaited: impl Fn() -> bool + Send + Sync + 'static) {
+    let _ = IS_AWAITED.set(Box::new(is_awaited));
+}
+
+fn is_held_up_in_transport() -> bool {
+    IS_AWAITED.get().is_some_and(|is_awaited| is_awaited())
+}
+
+/// Updates the metrics from an event, if they are served.
+pub(crate) fn observe(event: &Event) {
+    if let Some(mut metrics) = metrics() {
+        metrics.observe(event);
+    }
+}
+
+/// Sets the backlog of the role's subscription. An unknown backlog is served as `NaN`.
+pub(crate) fn set_backlog(messages: Option<u64>) {
+    if let Some(mut metrics) = metrics() {
+        let value = messages.map_or(f64::NAN, |messages| messages as f64);
+        metrics.page.set(catalog::BACKLOG, "", value);
+    }
+}
+
+#[derive(Default)]
+struct RoleMetrics {
+    page: Page,
+    lag: Lag,
+}
+
+impl RoleMetrics {
+    fn observe(&mut self, event: &Event) {
+        match event {
+            Event::Progress { messages, unanswered_seconds } => {
+                self.page.set(catalog::MESSAGES, "", *messages as f64);
+                self.page.set(catalog::UNANSWERED, "", *unanswered_seconds);
+            }
+            Event::Sent(interval) => {
+                self.set_percentiles(SEND_DELAY, interval.send_delays.summary());
+                self.set_percentiles(COMMIT_TIME, interval.commit_times.summary());
+            }
+            Event::Received(interval) => {
+                self.set_percentiles(LATENCY, interval.latencies.summary());
+                if let Some(age_us) = interval.lag_us {
+                    let is_held_up = interval.is_behind || is_held_up_in_transport();
+                    let lag_us = self.lag.after_interval(interval.messages, age_us, is_held_up);
+                    self.page.set(catalog::LAG, "", lag_us as f64 / 1e6);
+                }
+            }
+            Event::Subscription(summary) => self.observe_subscription(summary),
+            _ => {}
+        }
+    }
+
+    fn observe_subscription(&mut self, summary: &SubscriptionSummary) {
+        let activity = &summary.activity;
+        self.lag.has_unacknowledged = activity.unacknowledged > 0 || activity.awaiting_redelivery > 0;
+
+        let page = &mut self.page;
+        page.set(catalog::ACKNOWLEDGED, "", activity.acknowledged as f64);
+        page.set(catalog::REDELIVERED, "", activity.redelivered as f64);
+        page.set(catalog::BURIED, "", activity.dead_lettered as f64);
+        page.set(catalog::CURSOR_WRITES, "", activity.cursor_writes as f64);
+        page.set(catalog::WAITS, "", activity.waits as f64);
+        page.set(catalog::UNACKNOWLEDGED, "", activity.unacknowledged as f64);
+        page.set(catalog::AWAITING, "", activity.awaiting_redelivery as f64);
+        for (receiver, permits) in summary.permits.iter().enumerate() {
+            let labels = with_label("", "receiver", &receiver.to_string());
+            page.set(RECEIVER_PERMITS, &labels, *permits as f64);
+        }
+        for (reason, seconds) in &activity.waited_seconds {
+            let labels = with_label("", "reason", reason.into());
+            page.set(catalog::WAITED, &labels, *seconds);
+        }
+    }
+
+    /// Sets the percentiles of the last interval that has ended.
+    fn set_percentiles(&mut self, metric: Metric, latency: Option<LatencySummary>) {
+        let Some(latency) = latency else { return };
+        for (quantile, us) in [("0.5", latency.p50_us), ("0.95", latency.p95_us), ("0.99", latency.p99_us)] {
+            let labels = with_label("", "quantile", quantile);
+            self.page.set(metric, &labels, us as f64 / 1e6);
+        }
+    }
+}
+
+/// The age of the last delivered message, without the time in which nothing waited.
+#[derive(Default)]
+struct Lag {
+    /// The message's age when the consumer was last seen idle.
+    idle_us: i64,
+    has_unacknowledged: bool,
+}
+
+impl Lag {
+    fn after_interval(&mut self, messages: u64, age_us: i64, is_held_up: bool) -> i64 {
+        if messages > 0 {
+            self.idle_us = 0;
+        } else if !is_held_up && !self.has_unacknowledged {
+            self.idle_us = age_us;
+        }
+        age_us - self.idle_us
+    }
+}
