@@ -1,45 +1,43 @@
-//! `s3mq-calls` makes the calls that users write, one message at a time, for `just bench-code` to count their instructions.
+//! The calls that users write, one message at a time.
 //!
-//! The count must not depend on the machine's speed. So there is one thread, `flush` closes each batch, readers find their
-//! table complete, and no timer runs out before the end.
+//! The work must not depend on the machine's speed, so that its instructions can be counted. So `flush` closes each
+//! batch, readers find their table complete, and no timer runs out before the end.
 
 use std::hint::black_box;
 use std::time::Duration;
 
-use clap::{Parser, ValueEnum};
 use s3mq_queue::{Error, Queue, StartAt, SubscriptionType};
+use uuid::Uuid;
 
-const BATCH_MESSAGES: usize = 1_000;
+/// The number of messages in each batch.
+pub const BATCH_MESSAGES: usize = 1_000;
 const MESSAGE: [u8; 100] = [b'x'; 100];
 const KEYS: usize = 64;
 const NEVER: Duration = Duration::from_secs(3_600);
 
-/// Send or receive batches of 1,000 messages, on the store that the environment names
-#[derive(Parser)]
-struct Args {
-    calls: Calls,
-    lake_path: String,
-    batches: usize,
-}
-
-#[derive(Clone, Copy, ValueEnum)]
-enum Calls {
+/// What a program does with each message.
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+pub enum Calls {
+    /// Send it with a key
     Send,
+    /// Receive it without a subscription
     Receive,
+    /// Receive and acknowledge it with an exclusive subscription
     Exclusive,
+    /// Receive and acknowledge it with a key-shared subscription
     KeyShared,
 }
 
-#[tokio::main(flavor = "current_thread")]
-async fn main() -> Result<(), Error> {
-    let Args { calls, lake_path, batches } = Args::parse();
-    let queue = Queue::builder(&lake_path).hedging(false).notifications(false).open().await?;
-    let messages = batches * BATCH_MESSAGES;
-    match calls {
-        Calls::Send => send(&queue, batches).await,
-        Calls::Receive => receive(&queue, messages).await,
-        Calls::Exclusive => acknowledge(&queue, SubscriptionType::Exclusive, messages).await,
-        Calls::KeyShared => acknowledge(&queue, SubscriptionType::KeyShared, messages).await,
+impl Calls {
+    /// Makes these calls for so many batches. All but `Send` need a queue that holds that many.
+    pub async fn run(self, queue: &Queue, batches: usize) -> Result<(), Error> {
+        let messages = batches * BATCH_MESSAGES;
+        match self {
+            Self::Send => send(queue, batches).await,
+            Self::Receive => receive(queue, messages).await,
+            Self::Exclusive => acknowledge(queue, SubscriptionType::Exclusive, messages).await,
+            Self::KeyShared => acknowledge(queue, SubscriptionType::KeyShared, messages).await,
+        }
     }
 }
 
@@ -64,7 +62,8 @@ async fn receive(queue: &Queue, messages: usize) -> Result<(), Error> {
 }
 
 async fn acknowledge(queue: &Queue, kind: SubscriptionType, messages: usize) -> Result<(), Error> {
-    let name = format!("process-{}", std::process::id());
+    // A new subscription starts at the first message.
+    let name = format!("reader-{}", Uuid::new_v4().simple());
     let builder = queue.subscription(&name).subscription_type(kind).start(StartAt::Earliest);
     let mut subscription = builder.poll_interval(NEVER).lease(NEVER).ack_interval(NEVER).open().await?;
     for _ in 0..messages {

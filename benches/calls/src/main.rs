@@ -1,0 +1,22 @@
+//! Makes the calls in a process of their own, for `just bench-code` to count their instructions.
+
+use clap::Parser;
+use s3mq_calls::Calls;
+use s3mq_queue::{Error, Queue};
+
+/// Send or receive batches of 1,000 messages, on the store that the environment names
+#[derive(Parser)]
+struct Args {
+    calls: Calls,
+    lake_path: String,
+    batches: usize,
+}
+
+// With more threads, the count would depend on their timing.
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> Result<(), Error> {
+    let args = Args::parse();
+    let builder = Queue::builder(&args.lake_path).hedging(false).notifications(false);
+    let queue = builder.open().await?;
+    args.calls.run(&queue, args.batches).await
+}
