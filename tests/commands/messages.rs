@@ -282,7 +282,7 @@ fn the_example_in_the_readme_sends_receives_and_acknowledges() {
     let code = include_str!("../../examples/quickstart.rs").split_once("\n\n").unwrap().1;
     assert!(include_str!("../../README.md").contains(&format!("```rust\n{code}```")));
     let example = std::path::Path::new(env!("CARGO_BIN_EXE_s3mq")).with_file_name("examples/quickstart");
-    assert!(example.exists(), "run `cargo build-quick --examples` first");
+    assert!(example.exists(), "the examples are built only when all tests are; leave out `--test`");
     let store = Store::start();
     assert_eq!(store.reached_by(by(&[example.to_str().unwrap()], "")).run().exits(0).stdout, "paid\n");
     let left = |options: &str| store.s3mq(&format!("receive --lake-path orders -K : {options}")).run();

@@ -43,7 +43,7 @@ mod tables;
 mod verdicts;
 mod world;
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_s3mq_simulated");
+const PROGRAM: &str = env!("CARGO_BIN_EXE_s3mq-simulated");
 /// Whether a busy machine may hold a command up for so long that it warns of a stall.
 const MAY_BE_STARVED: bool = false;
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");

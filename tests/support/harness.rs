@@ -28,7 +28,7 @@ pub(crate) const DEADLINE: Duration = Duration::from_secs(if crate::MAY_BE_STARV
 /// the warm-up, unless there is none.
 pub(crate) const EARLY: &str = "--arrival=burst";
 
-/// Part of the warning that `report` gives for the results of the quick build.
+/// Part of the warning that `report` gives for the results of a debug build.
 pub(crate) const SLOW_BUILD: &str = "a build that isn't fully optimized";
 
 /// Tests all cases at the same time. For cases that mostly wait.

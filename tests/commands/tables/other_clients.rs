@@ -437,7 +437,7 @@ async fn producers_and_retention_go_on_with_a_change_data_feed(store: &TestStore
 async fn the_example_of_a_subscription_works(store: &TestStore) {
     let path = fresh_path("examples");
     let program = std::path::Path::new(env!("CARGO_BIN_EXE_s3mq")).with_file_name("examples/subscription");
-    assert!(program.exists(), "run `cargo build-quick --examples` first");
+    assert!(program.exists(), "the examples are built only when all tests are; leave out `--test`");
     let example = || stdout(run(Command::new(&program).arg(&path).envs(store.environment())), 0);
     stdout(
         run(&mut s3mq(store, &["producer", "--lake-path", &path, "--rate", "max", "--messages", "10"])),
