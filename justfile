@@ -20,40 +20,39 @@ test-portable:
 
 # Run the ignored tests too, with what they need set up
 test-all dir="target/venv": test test-system
-    scripts/with-minio.sh scripts/test-ignored.sh {{dir}}
+    scripts/with-minio.sh scripts/checks/test-ignored.sh {{dir}}
 
 # Build the Python package's wheel, with the command and Kafka in it, into target/wheels
 wheel:
-    scripts/wheel.sh target/wheels
+    scripts/release/wheel.sh target/wheels
 
 # Test the wheel in a new environment
 test-python *flags="": wheel
-    scripts/test-python.sh target/wheels/*.whl {{flags}}
+    scripts/checks/test-python.sh target/wheels/*.whl {{flags}}
 
-# What takes too long for every change: chaos and simulation with new seeds (or from this one on), and the slow checks
-soak seed="" older="":
-    scripts/with-minio.sh scripts/soak.sh {{quote(seed)}} {{quote(older)}}
+# Run the checks of CI, or only these steps; --list names them
+ci *steps="":
+    .ci/run {{steps}}
+
+# Run the checks that take too long for every change, or only these steps; --list names them
+soak *steps="":
+    scripts/soak/run.sh {{steps}}
 
 # Install the last commit from its packages and from git, outside the checkout, and run a bench with each
 try-install:
-    scripts/try-install.sh
+    scripts/release/try-install.sh
 
 # Build for Linux on Arm, and run a bench and subscriptions under qemu
 arm:
-    scripts/cross.sh linux
+    scripts/trials/cross.sh linux
 
 # Check the types of the workspace for macOS on Arm
 check-macos:
-    scripts/cross.sh macos
+    scripts/trials/cross.sh macos
 
 # Formatting, clippy, rustdoc, ruff and mypy, with warnings denied
 lint: docs
-    cargo fmt --all --check
-    cargo fmt --manifest-path fuzz/Cargo.toml --check
-    scripts/same-features.sh
-    scripts/lint-rust.sh
-    scripts/lint-python.sh target/venv
-    scripts/figures.py --check
+    .ci/run format features lint-python pages clippy
 
 # Format the code
 fmt:
@@ -70,11 +69,11 @@ smoke:
 
 # Count a message's instructions and allocations with valgrind; fails at 2 % more instructions than stored
 bench-code *flags="":
-    scripts/figures.py code-cost --dry {{flags}}
+    python3 -m benches.figures code-cost --dry {{flags}}
 
 # Fuzz everything that is read from outside, a minute a target; or one target, for so many seconds. Compiles deltalake once more
 fuzz target="all" seconds="60":
-    scripts/fuzz.sh {{target}} {{seconds}}
+    scripts/trials/fuzz.sh {{target}} {{seconds}}
 
 # A short bench on a MinIO of its own, of 1 or 4 nodes; needs `minio` or `micromamba`
 smoke-minio nodes="1":
@@ -84,7 +83,7 @@ smoke-minio nodes="1":
 # Messages through a store that misbehaves while processes are killed; proves that none is lost or doubled. --subscriptions, --together
 chaos *flags="":
     cargo build --release
-    scripts/chaos.py {{flags}}
+    python=$(scripts/setup/python-env.sh target/venv) && "$python" -m scripts.chaos.chaos {{flags}}
 
 # The queue in one process on a paused clock, with freezes, outages, retention and clean
 simulate seeds="0..10000":
@@ -93,20 +92,20 @@ simulate seeds="0..10000":
 # Kill the processes of examples/timezones and see that each event comes through once; --rounds, --kills, --seed
 timezones-chaos *flags="":
     cargo build --release -p timezones
-    scripts/timezones_chaos.py {{flags}}
+    python3 -m scripts.soak.timezones_chaos {{flags}}
 
 # Spark reads our tables on MinIO, and we read its; needs Java 17, and fetches jars from Maven Central
 spark: build
-    python=$(scripts/python-env.sh target/spark-venv pyspark==4.0.1 delta-spark==4.0.1) && scripts/with-minio.sh "$python" scripts/spark.py target/release/s3mq
+    python=$(scripts/setup/python-env.sh target/spark-venv pyspark==4.0.1 delta-spark==4.0.1) && scripts/with-minio.sh "$python" scripts/trials/spark.py target/release/s3mq
 
 # The tests of the Kafka transport, on a broker of their own; needs Java 17 and Maven
 test-kafka:
-    cargo test-kafka --lib kafka::
-    python=$(scripts/python-env.sh target/venv) && S3MQ_TEST_PYTHON=$python scripts/with-kafka.sh cargo test-kafka --test system kafka:: -- --include-ignored --test-threads 1
+    cargo test-quick --features kafka --lib kafka::
+    .ci/run test-kafka
 
 # Apply deploy/kubernetes to a real API server, and run its Pods as local processes; needs etcd and Kubernetes' servers
 kubernetes: build
-    scripts/with-minio.sh scripts/kubernetes.py
+    scripts/with-minio.sh python3 -m scripts.trials.kubernetes
 
 # The library's documentation
 docs:
@@ -114,7 +113,7 @@ docs:
 
 # Measure the figures of the manual on an idle machine, or only some parts, and rewrite their pages; see --help
 figures *parts="":
-    python=$(scripts/python-env.sh target/venv playwright==1.66.1 axe-playwright-python==0.1.8) && "$python" scripts/figures.py {{parts}}
+    python=$(scripts/setup/python-env.sh target/venv playwright==1.66.1 axe-playwright-python==0.1.8) && "$python" -m benches.figures {{parts}}
 
 # What the queue costs over plain requests, on the store that the environment names; rewrites BENCHMARKS.md. --rounds 6 or more gives intervals
 layers *flags="":
@@ -122,4 +121,4 @@ layers *flags="":
 
 # Latency against the round trips of MinIO; --beside BINARY lets another build take turns
 floor *flags="":
-    scripts/figures.py floor {{flags}}
+    python3 -m benches.figures floor {{flags}}

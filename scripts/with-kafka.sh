@@ -3,7 +3,7 @@
 #
 # usage: scripts/with-kafka.sh [--brokers 3] COMMAND...
 #
-# Needs Java 17 and openssl, and Maven once, to put the jars of kafka.pom.xml into the user's cache. The command gets:
+# Needs Java 17 and openssl, and Maven once, to put the jars of servers/kafka.pom.xml into the user's cache. The command gets:
 #   KAFKA_BOOTSTRAP         without TLS or a password
 #   KAFKA_SECURE_BOOTSTRAP  with TLS and SASL: `admin` (PLAIN, SCRAM-SHA-512) may do anything, `guest` (PLAIN) nothing;
 #                           the password is the name and `-secret`
@@ -33,7 +33,7 @@ finish() {
 }
 trap finish EXIT
 
-pom=$(dirname "$0")/kafka.pom.xml
+pom=$(dirname "$0")/servers/kafka.pom.xml
 jars=${XDG_CACHE_HOME:-$HOME/.cache}/s3mq/kafka-$(cksum < "$pom" | cut -d ' ' -f 1)
 if [ ! -f "$jars/complete" ]; then
   needs mvn

@@ -14,7 +14,7 @@ nodes=1
 if [ "${1:-}" = --nodes ] && [ $# -ge 2 ]; then nodes=$2; shift 2; fi
 [[ $nodes == [14] && ${1:--} != -* ]] || fail "usage: with-minio.sh [--nodes 1|4] COMMAND..." 2
 
-minio=$("$(dirname "$0")/program.sh" minio)
+minio=$("$(dirname "$0")/setup/program.sh" minio)
 
 if [ "$nodes" = 4 ] && [ "${S3MQ_OWN_NETWORK:-}" != $$ ]; then
   [ "$(id -u)" = 0 ] || as_root=--map-root-user

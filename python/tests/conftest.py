@@ -1,4 +1,4 @@
-"""The tests run against the installed package: scripts/test-python.sh."""
+"""The tests run against the installed package: scripts/checks/test-python.sh."""
 
 import os
 import re

@@ -1,6 +1,6 @@
 //! What a container does to a process: limits of memory, processor time and files, and being the first process.
 //!
-//! `scripts/test-ignored.sh` tells the tests that need privileges by `in_a_namespace` and `in_a_control_group`.
+//! `scripts/checks/test-ignored.sh` tells the tests that need privileges by `in_a_namespace` and `in_a_control_group`.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! `s3mq report`. Whether a browser shows it is tested by scripts/browser.py.
+//! `s3mq report`. Whether a browser shows it is tested by scripts/checks/browser.py.
 
 use std::fs;
 

@@ -1,5 +1,5 @@
 //! The findings of `s3mq compare`, `--repeat` and `--baseline`, which depend on the verdicts of the runs.
-//! scripts/compare_check.py measures whether a comparison finds what there is to find.
+//! scripts/soak/compare_check.py measures whether a comparison finds what there is to find.
 
 use std::fs;
 

@@ -1,7 +1,7 @@
 //! The input files of benches, and ways to read their results.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use serde_json::Value;
 use tempfile::TempDir;
@@ -27,10 +27,11 @@ pub(crate) fn json_lines(finished: &Finished) -> Vec<Value> {
     finished.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
-/// Has scripts/decisions.py check a decision against the files that a command left.
+/// Has scripts/checks/decisions.py check a decision against the files that a command left.
 pub(crate) fn recompute(finished: &Finished, arguments: &str) {
     let mut script = interpreter();
-    script.arg(Path::new(crate::ROOT).join("scripts/decisions.py")).args(arguments.split(' '));
+    script.args(["-m", "scripts.checks.decisions"]).env("PYTHONPATH", crate::ROOT);
+    script.args(arguments.split(' '));
     script.args(["--binary", crate::PROGRAM]).current_dir(finished.path("."));
     let output = script.output().unwrap();
     finished.check(output.status.success(), format_args!("{script:?}: {output:?}"));

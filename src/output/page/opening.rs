@@ -1,4 +1,4 @@
-//! The top of the page. Its first screen has the verdict, the table and one chart, as scripts/browser.py checks.
+//! The top of the page. Its first screen has the verdict, the table and one chart, as scripts/checks/browser.py checks.
 
 use std::collections::BTreeSet;
 

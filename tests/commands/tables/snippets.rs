@@ -1,4 +1,4 @@
-//! The snippets of `docs/rows.md`. `scripts/spark.py` runs those for Spark.
+//! The snippets of `docs/rows.md`. `scripts/trials/spark.py` runs those for Spark.
 
 use s3mq_queue::{Consumer, ConsumerOptions, Lake, Received, Start, make_checkpoint};
 

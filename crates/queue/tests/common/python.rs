@@ -4,7 +4,7 @@ use std::process::{Command, Output};
 
 use super::{TestStore, required};
 
-/// The Python of `scripts/python-env.sh`.
+/// The Python of `scripts/setup/python-env.sh`.
 pub fn interpreter() -> Command {
     Command::new(required("S3MQ_TEST_PYTHON", "Python"))
 }

@@ -429,7 +429,7 @@ async fn twenty_workers_start_in_time() {
 }
 
 #[s3mq_testkit::test]
-#[ignore = "slow: scripts/soak.sh runs it"]
+#[ignore = "slow: the soak runs it"]
 async fn five_hundred_workers_start_in_time_and_need_little() {
     // The test runs in a process of its own, so that no other test's memory is counted.
     const ALONE: &str = "S3MQ_TEST_ALONE";

@@ -1,0 +1,304 @@
+"""Measures the figures of the manual, stores them in benches/results, and writes them between the markers of its pages.
+
+Wants an idle machine, and starts its own servers. A part that fails doesn't stop the others; the exit code is then 1.
+docs/measurements.md and BENCHMARKS.md have the methods.
+"""
+
+import argparse
+import json
+import os
+import platform
+import re
+import subprocess
+import sys
+import tempfile
+import time
+import traceback
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from scripts.built import program, target_directory
+
+from . import (
+    beside_kafka,
+    bills,
+    calibration,
+    catch_up,
+    code_cost,
+    confidence,
+    fleet,
+    floor,
+    heavy,
+    java_client,
+    kafka,
+    many,
+    pathway,
+    plain_deltalake,
+    python,
+    rows,
+    small,
+    subscriptions,
+)
+from .markdown import for_page
+from .run import KAFKA, MINIO, ROOT, Json, Run, check, output, within
+
+RESULTS = ROOT / "benches" / "results"
+README, MEASUREMENTS, BENCHMARKS = "README.md", "docs/measurements.md", "BENCHMARKS.md"
+# s3mq-layers writes the block of the part `layers` itself.
+BLOCK = re.compile(r"(<!-- begin: written by `just figures (?!layers`)(\S+)` -->).*?(?=<!-- end -->)", re.DOTALL)
+# These variables would choose another store or change an option.
+AMBIENT = ("S3MQ_", "MINIO_S3_", "AWS_", "COLUMNS")
+
+
+@dataclass(frozen=True)
+class Part:
+    measure: Callable[[Run], Json]
+    # What each page shows of the stored figures.
+    pages: dict[str, Callable[[Json], list[str]]]
+    # Each setting is also an option.
+    settings: dict[str, Any] = field(default_factory=dict)
+    smoke: dict[str, Any] = field(default_factory=dict)
+    servers: tuple[str, ...] = ()
+    # Other parts whose stored figures this part's pages show too. The document has each under the part's name.
+    includes: tuple[str, ...] = ()
+
+
+SEARCH = {"seconds": 5, "max_seconds": 360}
+# The shortest run that gives p99 an upper bound: 250 commit intervals of 100 ms after the warm-up.
+P99_SECONDS = 28
+# The most important parts come first, and the parts that need no idle machine last.
+PARTS = {
+    "headline": Part(
+        beside_kafka.headline,
+        {README: beside_kafka.render_headline, MEASUREMENTS: beside_kafka.render_runs},
+        {"seconds": P99_SECONDS, "runs": 3},
+        servers=(MINIO, KAFKA),
+    ),
+    "capacity-minio": Part(
+        partial(beside_kafka.capacity, "delta"),
+        {BENCHMARKS: beside_kafka.render_minio_capacity},
+        SEARCH,
+        servers=(MINIO,),
+    ),
+    "capacity-kafka": Part(
+        beside_kafka.kafka_capacity,
+        {BENCHMARKS: beside_kafka.render_kafka_capacity},
+        SEARCH | {"messages": 8_000_000},
+        {"messages": 10_000},
+        servers=(KAFKA,),
+    ),
+    "sample": Part(small.sample, {README: small.render_sample}, {"seconds": 30}),
+    "models": Part(small.models, {MEASUREMENTS: small.render_models}, {"seconds": 30}, includes=("sample",)),
+    "deltalake": Part(plain_deltalake.measure, {BENCHMARKS: plain_deltalake.render}, {"seconds": 20}),
+    "pathway": Part(
+        pathway.measure, {BENCHMARKS: pathway.render}, {"seconds": 60, "whole_range": False}, servers=(MINIO,)
+    ),
+    "floor": Part(
+        floor.measure,
+        {BENCHMARKS: floor.render},
+        {"seconds": P99_SECONDS, "runs": 1, "nodes": [1, 4], "beside": ""},
+        {"nodes": [1]},
+    ),
+    "many": Part(many.measure, {BENCHMARKS: many.render}, {"seconds": 30, "producers": [4, 16]}, {"producers": [2]}),
+    "subscriptions": Part(subscriptions.measure, {BENCHMARKS: subscriptions.render}, {"seconds": 10}),
+    "catch-up": Part(
+        catch_up.measure,
+        {MEASUREMENTS: catch_up.render},
+        {"versions": 10_000, "minio_versions": 3_000},
+        {"versions": 50, "minio_versions": 50},
+    ),
+    "heavy": Part(
+        heavy.measure,
+        {MEASUREMENTS: heavy.render},
+        {"megabytes": 3_000, "minio_megabytes": 500, "message_bytes": 1_000, "runs": 3},
+        {"megabytes": 100, "minio_megabytes": 100},
+    ),
+    "python": Part(
+        python.measure,
+        {MEASUREMENTS: python.render},
+        {"runs": 3, "messages": 2_000_000, "wheel": ""},
+        {"messages": 10_000},
+        servers=(MINIO,),
+    ),
+    "rows": Part(
+        rows.measure,
+        {BENCHMARKS: rows.render},
+        {"seconds": 8, "runs": 3, "messages": 1_000_000, "versions": 2_000, "wheel": "", "only": [*rows.WORKS]},
+        {"messages": 5_000, "versions": 1_000},
+        servers=(MINIO,),
+    ),
+    "java-client": Part(
+        java_client.measure, {BENCHMARKS: java_client.render}, {"seconds": P99_SECONDS}, servers=(KAFKA,)
+    ),
+    "layers": Part(small.layers, {}, {"seconds": 1, "rounds": 6}),
+    "calibration": Part(calibration.measure, {BENCHMARKS: calibration.render}, {"seconds": 4, "repeats": 2}),
+    "kafka": Part(kafka.measure, {BENCHMARKS: kafka.render}, servers=(KAFKA,)),
+    "fleet": Part(fleet.measure, {BENCHMARKS: fleet.render}, {"seconds": 5, "runs": 3}, {"seconds": 3}),
+    "bills": Part(bills.measure, {README: bills.render_headline, MEASUREMENTS: bills.render}),
+    "picture": Part(small.picture, {README: small.render_picture}),
+    "code-cost": Part(code_cost.measure, {BENCHMARKS: code_cost.render}, {"batches": 20, "runs": 3}, {"batches": 2}),
+    "confidence": Part(confidence.measure, {BENCHMARKS: confidence.render}),
+    "reference": Part(beside_kafka.reference, {}, {"seconds": 32}, servers=(MINIO, KAFKA)),
+}
+# The reference sweep is on no page, and tests read it. So it is only measured when it is named.
+DEFAULT_PARTS = [name for name in PARTS if name != "reference"]
+SMOKE = {"seconds": 2, "runs": 1, "repeats": 1}
+
+
+def stored(name: str) -> Json:
+    file = RESULTS / f"{name}.json"
+    if not file.exists():
+        return None
+    return json.loads(file.read_text()) | {other: stored(other) for other in PARTS[name].includes}
+
+
+def rewritten(page: str) -> str:
+    """A page as the stored figures make it. Nothing stands between the markers of a part without any."""
+    text, last_machine = (ROOT / page).read_text(), ""
+    parts = {name for name, part in PARTS.items() if page in part.pages}
+    marked = {name for _, name in BLOCK.findall(text)}
+    check(marked == parts, f"{page} needs markers for just these parts: {', '.join(sorted(parts))}")
+
+    def block(match: re.Match[str]) -> str:
+        nonlocal last_machine
+        begin, name = match.groups()
+        if not (document := stored(name)):
+            return f"{begin}\n"
+        machine = None if document["machine"] == last_machine else document["machine"]
+        blocks = PARTS[name].pages[page](document | {"machine": machine})
+        if machine and any(machine in one for one in blocks):
+            last_machine = machine
+        figures = "\n\n".join(map(for_page, blocks))
+        return f"{begin}\n\n{figures}\n\n"
+
+    return BLOCK.sub(block, text)
+
+
+def pages(names: list[str]) -> list[str]:
+    """The pages that show something of these parts."""
+    showing = [part for name, part in PARTS.items() if {name, *part.includes} & set(names)]
+    return sorted({page for part in showing for page in part.pages})
+
+
+def write(names: list[str]) -> None:
+    for page in pages(names):
+        (ROOT / page).write_text(rewritten(page))
+
+
+def machine() -> str:
+    cpu = re.search(r"model name\s*:\s*(.+)", Path("/proc/cpuinfo").read_text()) if sys.platform == "linux" else None
+    return f"{os.cpu_count()} processors ({cpu[1] if cpu else platform.processor()}), {platform.system()} {platform.release()}"
+
+
+def build(names: list[str]) -> Path:
+    cargo = ["cargo", "build", "--release"]
+    has_kafka = any(KAFKA in PARTS[name].servers for name in names)
+    output(*cargo, *(["--features=kafka"] if has_kafka else []))
+    if "layers" in names:
+        output(*cargo, "--package=s3mq-layers", "--config=benches/layers/optimized.toml")
+    if "code-cost" in names:
+        output(*cargo, "--package=s3mq-calls")
+    return Path(target_directory(), "release", "s3mq")
+
+
+def measure(name: str, binary: Path, options: argparse.Namespace) -> bool:
+    """Runs a part beside its servers, and keeps its figures. Returns whether all went well."""
+    part = PARTS[name]
+    changes = (SMOKE | part.smoke if options.smoke else {}) | vars(options)
+    settings = {key: changes.get(key, value) for key, value in part.settings.items()}
+    is_dry = options.dry or options.smoke or "beside" in options
+    version = output(binary, "--version")
+    is_optimized = "debug build" not in version and "opt-level" not in version
+    check(is_dry or is_optimized, f"{binary} isn't fully optimized: run `cargo build --release`, or add --dry")
+    with tempfile.TemporaryDirectory() as scratch:
+        try:
+            figures = within(part.servers, part.measure, Run(binary, Path(scratch), settings, options.smoke, is_dry))
+        except subprocess.CalledProcessError:
+            return False
+    if figures is None:
+        return True
+    text = json.dumps({"machine": machine(), "version": version} | settings | figures, indent=2)
+    if not is_dry:
+        (RESULTS / f"{name}.json").write_text(f"{text}\n")
+    try:
+        for render in part.pages.values():
+            print(*render(json.loads(text)), sep="\n\n", end="\n\n", flush=True)
+        if not is_dry:
+            write([name])
+    except (SystemExit, LookupError, TypeError, ValueError):
+        # The figures are safe, and `--stored` can write the page once it is mended. The other parts go on.
+        traceback.print_exc()
+        return False
+    return not figures.get("failed")
+
+
+def positive(text: str) -> int:
+    if not text.isdigit() or not int(text):
+        raise argparse.ArgumentTypeError(f"{text} is no whole number above 0")
+    return int(text)
+
+
+def parse() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(
+        prog="just figures", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    add = parser.add_argument
+    add("parts", nargs="*", metavar="PART", help=f"{', '.join(PARTS)} [default: all but reference, in this order]")
+    add("--binary", type=program, help="the s3mq to measure [default: builds the checkout]")
+    add("--dry", action="store_true", help="print the figures, and change no file")
+    add("--smoke", "--small", action="store_true", help="the same with very short runs, to see that the parts work")
+    add("--stored", action="store_true", help="measure nothing: write the pages from benches/results")
+    add("--check", action="store_true", help="measure nothing: fail if a page differs from benches/results")
+    add("--minutes", type=float, default=float("inf"), help="begin no part after this time")
+    add("--beside", type=lambda path: os.path.abspath(program(path)), default=argparse.SUPPRESS, metavar="BINARY",
+        help="for the part floor: another s3mq that takes turns with the first; changes no file")  # fmt: skip
+    settings = {key: value for part in PARTS.values() for key, value in part.settings.items()}
+    for key, value in settings.items():
+        one = value[0] if isinstance(value, list) else value
+        kind: dict[str, Any] = {
+            "type": positive if isinstance(one, int) else str,
+            "nargs": None if one is value else "+",
+        }
+        users = ", ".join(f"{name}: {part.settings[key]}" for name, part in PARTS.items() if key in part.settings)
+        if key != "beside":
+            kind = {"action": "store_true"} if isinstance(one, bool) else kind
+            add(f"--{key.replace('_', '-')}", default=argparse.SUPPRESS, help=f"[{users}]", **kind)
+    options = parser.parse_args()
+    options.parts = options.parts or DEFAULT_PARTS
+    if unknown := [name for name in options.parts if name not in PARTS]:
+        parser.error(f"there is no part {unknown[0]}; choose from {', '.join(PARTS)}")
+    for key in settings:
+        if key in options and not any(key in PARTS[name].settings for name in options.parts):
+            parser.error(f"--{key.replace('_', '-')} is no setting of {', '.join(options.parts)}")
+    return options
+
+
+def main() -> None:
+    options = parse()
+    if options.stored or options.check:
+        if options.stored:
+            write(options.parts)
+        for name in options.parts:
+            check(stored(name) or not PARTS[name].pages, f"{name} has no stored figures: run `just figures {name}`")
+        for page in pages(options.parts):
+            is_current = (ROOT / page).read_text() == rewritten(page)
+            check(is_current, f"{page} differs from the stored figures: run `just figures --stored`")
+        return
+    binary = Path(options.binary or build(options.parts)).resolve()
+    for variable in [variable for variable in os.environ if variable.startswith(AMBIENT)]:
+        del os.environ[variable]
+    deadline, ends = time.monotonic() + 60 * options.minutes, {}
+    for name in options.parts:
+        print(f"\n== {name}", flush=True)
+        began = time.monotonic()
+        end = "NOT BEGUN" if began > deadline else "ok" if measure(name, binary, options) else "FAILED"
+        ends[name] = (end, time.monotonic() - began)
+    print("", *(f"{name:<14} {seconds:4.0f} s  {end}" for name, (end, seconds) in ends.items()), sep="\n")
+    sys.exit(any(end != "ok" for end, _ in ends.values()))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,158 @@
+"""MinIO beside Kafka: repeated runs at one rate, the search for each one's capacity, and the reference sweep."""
+
+import csv
+import json
+import os
+import shutil
+from collections import Counter
+from pathlib import Path
+from statistics import median
+
+from . import kafka_tools
+from .kafka import kafka_version
+from .markdown import PERCENTILES, command, goal, ms, origin, percentiles, runs_of, table, thousands
+from .run import ROOT, SCRIPTS, Json, Run, check, latency, output, read_result, unless_failed, verdict
+
+KEPT = ROOT / "benchmark-results"
+SIDES = {"delta": "MinIO", "kafka": "Kafka"}
+# Low enough that servers and clients don't wait for the processors that they share.
+RATE = 10_000
+LIMIT_MS = 500
+WORKLOAD = f"--message-size 100B --slo 'p99<{LIMIT_MS}ms'"
+COMMITS = "--commit-interval 100ms"
+BENCH = f"bench --transport delta,kafka {WORKLOAD} {COMMITS} --retention 1d"
+# Our goal for the capacity of Kafka, as a share of what its own tools carry.
+MIN_SHARE = 0.8
+
+
+def server(side: str) -> str:
+    """Points s3mq at the server of a side, and returns its name and version."""
+    if side == "delta":
+        return f"MinIO {output(output(SCRIPTS / 'setup/program.sh', 'minio'), '--version').split()[2]}"
+    os.environ["S3MQ_KAFKA_BOOTSTRAP"] = os.environ["KAFKA_BOOTSTRAP"]
+    return f"Kafka {kafka_version()}"
+
+
+def warm_up(run: Run) -> str:
+    """Lets the JVM compile the broker's code before anything counts. Returns the versions of the servers."""
+    servers = " and ".join(map(server, SIDES))
+    work = "--rate 1k --duration 1s" if run.is_smoke else "--rate 20k --duration 20s"
+    run.s3mq(f"bench --quiet --transport kafka --kafka-config linger.ms=0 {work} --output-dir warm-up")
+    return servers
+
+
+def keep(run: Run, results: Path, name: str) -> None:
+    if not run.is_dry:
+        shutil.rmtree(KEPT / name, ignore_errors=True)
+        shutil.copytree(results, KEPT / name, ignore=shutil.ignore_patterns(".*", "*.html"))
+
+
+def row(directory: Path, side: str) -> Json:
+    result = read_result(directory / side, RATE)
+    return {"side": SIDES[side], "rate": RATE, **latency(result), "verdict": verdict(result)}
+
+
+def headline(run: Run) -> Json:
+    servers = warm_up(run)
+    arguments = f"{BENCH} --rate {RATE} --duration {run['seconds']}s"
+    directories = [run.scratch / str(number) for number in range(run["runs"])]
+    for directory in directories:
+        print(run.s3mq(f"{arguments} --quiet --output-dir {directory.name}"), flush=True)
+    # The picture shows a typical run. Kafka's p99 varies most, so its median chooses that run.
+    by_tail = sorted(directories, key=lambda directory: row(directory, "kafka")["p99_us"] or 0)
+    keep(run, by_tail[len(by_tail) // 2], "headline")
+    rows = [row(directory, side) for directory in directories for side in SIDES]
+    return {"servers": servers, "arguments": arguments, "rows": rows}
+
+
+def reference(run: Run) -> None:
+    warm_up(run)
+    first, last, step = (2_000, 4_000, 2_000) if run.is_smoke else (10_000, 250_000, 120_000)
+    print(
+        run.s3mq(f"{BENCH} --range-start {first} --range-end {last} --range-step {step} --duration {run['seconds']}s")
+    )
+    keep(run, run.scratch / "benchmark-results", "reference")
+
+
+def capacity(side: str, run: Run) -> Json:
+    servers = server(side)
+    arguments = f"capacity --transport {side} {WORKLOAD} {COMMITS if side == 'delta' else ''}".strip()
+    arguments += f" --duration {run['seconds']}s --max-seconds {run['max_seconds']}"
+    arguments += " --max-rate 2k" if run.is_smoke else ""
+    events = map(json.loads, run.s3mq(f"{arguments} --json").splitlines())
+    found = [event for event in events if "is_confirmed" in event]
+    check(found, f"no rate met the objective on {servers}")
+    with (run.scratch / "capacity-results" / "search.csv").open(newline="") as file:
+        search = [{key: value for key, value in one.items() if "usd" not in key} for one in csv.DictReader(file)]
+    return {"servers": servers, "arguments": arguments, **found[0], "search": search}
+
+
+def kafka_capacity(run: Run) -> Json:
+    """Kafka's own tools come first, and warm the broker up for the search."""
+    tools = unless_failed(kafka_tools.measure, run) or []
+    print(*tools, sep="\n", flush=True)
+    return capacity("kafka", run) | {"tools": tools, "failed": not tools}
+
+
+def highest_rate(search: Json) -> str:
+    if not search["is_confirmed"]:
+        return f"{search['rate']:,.0f} (unconfirmed)"
+    return f"{'at least ' if search['at_least'] else ''}{search['rate']:,.0f}"
+
+
+def median_percentiles(runs: list[Json]) -> list[str]:
+    figures = ([one[name] for one in runs] for name in ("p50_us", "p99_us"))
+    return [ms(None if None in values else median(values)) for values in figures]
+
+
+def render_headline(document: Json) -> list[str]:
+    rows, remarks = [], []
+    for side in SIDES.values():
+        runs = [one for one in document["rows"] if one["side"] == side]
+        rows.append([side, *median_percentiles(runs)])
+        doubts = Counter(one["verdict"] for one in runs if one["verdict"] != "sustained")
+        remarks += [f"The verdict was {doubt} in {times} of {side}'s runs." for doubt, times in doubts.items()]
+    method = f"Each latency is {runs_of(document['runs'])} of {document['seconds']} s at {RATE:,} messages a second."
+    return [
+        table(["", *PERCENTILES], rows),
+        " ".join([method, *remarks, origin(document)]),
+    ]
+
+
+def render_runs(document: Json) -> list[str]:
+    rows = [
+        [f"{side}, run {number}", *percentiles(one), one["verdict"]]
+        for side in SIDES.values()
+        for number, one in enumerate((one for one in document["rows"] if one["side"] == side), 1)
+    ]
+    caption = origin(document, f", {document['servers']}")
+    return [command(document["arguments"]), table(["", *PERCENTILES, "verdict"], rows), caption]
+
+
+def search_caption(document: Json) -> str:
+    missed = f" The next higher rate that it tried, {document['missed']:,.0f}, failed." if document["missed"] else ""
+    return f"The search took {len(document['search'])} runs.{missed} " + origin(document, f" and {document['servers']}")
+
+
+def render_minio_capacity(document: Json) -> list[str]:
+    found = table(["client on MinIO", "messages/s"], [["`s3mq capacity`", highest_rate(document)]])
+    return [command(document["arguments"]), found, search_caption(document)]
+
+
+def render_kafka_capacity(document: Json) -> list[str]:
+    tools = [
+        [
+            f"Kafka's own tools with `batch.size={one['batch_size']}`",
+            thousands(one["rate"]),
+            f"{100 * document['rate'] / one['rate']:.0f} %",
+            goal(f"at least {100 * MIN_SHARE:.0f} %", document["rate"] >= MIN_SHARE * one["rate"]),
+        ]
+        for one in document["tools"]
+    ]
+    columns = ["client on Kafka", "messages/s", "share of this rate that s3mq reached", "goal"]
+    sent = f"Kafka's tools sent {document['messages']:,} messages for each row. " if tools else ""
+    return [
+        command(document["arguments"]),
+        table(columns, [["`s3mq capacity`", highest_rate(document), "", ""], *tools]),
+        sent + search_caption(document),
+    ]

@@ -1,0 +1,121 @@
+"""Opens the report of results in Chromium as its readers do, and checks what they see.
+
+usage: browser.py DIR [DIR ...]
+
+DIR is the --output-dir of `s3mq bench`, `capacity` or `tune`.
+At the width of a phone and of a desk, light and dark: the page logs no error,
+fetches nothing, scrolls in one direction only, and axe-core finds nothing that keeps people out. At a desk, no table is cut off,
+and the first screen of 1,300 x 900 has the verdict, its table and a chart. Its figures are those of {rate}.json,
+and a chart shows its values under the pointer. Exits with 1 where something is wrong.
+
+Needs Chromium, and the Python packages playwright and axe-playwright-python.
+"""
+
+import argparse
+import json
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from axe_playwright_python.sync_playwright import Axe
+from playwright.sync_api import Page, sync_playwright
+
+from scripts.built import add_binary_option
+
+DESK, HEIGHT = 1300, 900
+WIDTHS = (360, DESK)
+CUT_OFF = "regions => regions.filter(one => one.scrollWidth > one.clientWidth).map(one => one.ariaLabel)"
+FIRST_SCREEN = {"the verdict": "h1", "the table": "[aria-label=Answer]", "a chart": "figure.chart .legend"}
+
+
+def below_the_fold(page: Page) -> list[str]:
+    """What belongs on the first screen, and isn't wholly there."""
+    boxes = {name: page.locator(selector).first.bounding_box() for name, selector in FIRST_SCREEN.items()}
+    return [name for name, box in boxes.items() if not box or box["y"] + box["height"] > HEIGHT]
+
+
+def expected(directory):
+    """The cells of the table of rates that can be computed again from the JSON: rate, p50, p99, cost."""
+    rows = []
+    for file in sorted(Path(directory).glob("*.json"), key=lambda file: float(file.stem)):
+        result = json.loads(file.read_text())["result"]
+        latency, cost = result["consumer"]["latency"], result["cost"]
+        dollars = cost["requests_usd_per_month"] + cost["storage_usd_per_month"] + (cost["retention_usd_per_month"] or 0)
+        dollars += cost.get("machines_usd_per_month", 0)
+        if result.get("bill"):
+            dollars = sum(result["bill"]["parts"].values())
+        rows.append([float(file.stem), latency["p50_us"] / 1e3, latency["p99_us"] / 1e3, dollars])
+    return rows
+
+
+def shown(page):
+    """The same cells as the page has them."""
+    rows = page.eval_on_selector_all("[aria-label=Rates] tbody tr", "rows => rows.map(row => [...row.cells].map(cell => cell.innerText))")
+    return [[float(row[i].strip("~")) for i in (0, 3, 4, 6)] for row in rows]
+
+
+def check(browser, report, directories):
+    problems = []
+    for scheme in ("light", "dark"):
+        for width in WIDTHS:
+            page = browser.new_page(viewport={"width": width, "height": HEIGHT}, color_scheme=scheme)
+            here = f"{scheme}, {width} px: "
+            page.on("console", lambda message: problems.append(f"{here}the console says {message.text}"))
+            page.on("pageerror", lambda error: problems.append(f"{here}an error: {error}"))
+            requests = []
+            page.on("request", lambda request: requests.append(request.url))
+            page.goto(report.as_uri())
+            if len(requests) != 1:
+                problems.append(f"{here}it fetches {requests[1:]}")
+            if width == DESK and (below := below_the_fold(page)):
+                problems.append(f"{here}the first screen lacks {below}")
+            page.evaluate("document.querySelectorAll('details').forEach(details => details.open = true)")
+            overflow = page.evaluate("document.documentElement.scrollWidth - document.documentElement.clientWidth")
+            if overflow > 0:
+                problems.append(f"{here}it is {overflow} px wider than the window")
+            if cut := page.eval_on_selector_all(".scroll" if width == DESK else "[aria-label=Answer]", CUT_OFF):
+                problems.append(f"{here}these tables are cut off: {cut}")
+            for violation in Axe().run(page).response["violations"]:
+                nodes = [node["html"][:200] for node in violation["nodes"][:3]]
+                problems.append(f"{here}{violation['id']}: {violation['help']}: {nodes}")
+            chart = page.locator("figure.chart svg").first
+            chart.scroll_into_view_if_needed()
+            chart.hover()
+            if not page.locator("figure.chart .tip").first.inner_text():
+                problems.append(f"{here}a chart shows no value under the pointer")
+            if len(directories) == 1 and any(Path(directories[0]).glob("*.json")) and not all(
+                abs(a - b) <= 0.051 for mine, theirs in zip(expected(directories[0]), shown(page), strict=True)
+                for a, b in zip(mine, theirs, strict=True)
+            ):
+                problems.append(f"{here}the figures are {shown(page)}, and should be {expected(directories[0])}")
+            page.close()
+    return problems
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("directories", nargs="+", metavar="DIR")
+    parser.add_argument("--screenshot", metavar="FILE", help="keep a picture of the page, as PNG")
+    parser.add_argument("--whole", action="store_true", help="of the whole page, and not of its beginning")
+    add_binary_option(parser)
+    arguments = parser.parse_args()
+    with tempfile.TemporaryDirectory() as directory, sync_playwright() as playwright:
+        report = Path(directory) / "report.html"
+        subprocess.run([arguments.binary, "report", *arguments.directories, "--output", report], check=True)
+        # As root, as in a container, Chromium doesn't start in its sandbox.
+        browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=["--no-sandbox"])
+        problems = check(browser, report, arguments.directories)
+        if arguments.screenshot:
+            page = browser.new_page(viewport={"width": DESK, "height": HEIGHT}, device_scale_factor=1.5)
+            page.goto(report.as_uri())
+            page.screenshot(path=arguments.screenshot, full_page=arguments.whole)
+        size = report.stat().st_size
+        browser.close()
+    print(f"{size / 1e6:.2f} MB, {len(problems)} problems", *problems, sep="\n")
+    sys.exit(bool(problems))
+
+
+if __name__ == "__main__":
+    main()

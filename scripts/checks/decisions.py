@@ -1,0 +1,295 @@
+"""Recomputes what `s3mq report`, `compare`, `capacity` and `tune` say from the files of the results.
+
+usage: decisions.py report DIR            every table of the page, those of its charts too, from the JSON, CSV and .hlog files
+       decisions.py compare DIR DIR       means, intervals and findings, by scipy's Welch test
+       decisions.py capacity DIR RATE     the rate that was found, from the path of the search
+       decisions.py tune DIR MS P99_MS    the cheapest commit interval whose p99 is below P99_MS
+
+Prints how much was compared, and exits with 1 where something disagrees. Needs numpy, scipy and hdrhistogram.
+"""
+
+import argparse
+import csv
+import json
+import math
+import re
+import subprocess
+import sys
+import tempfile
+from html.parser import HTMLParser
+from pathlib import Path
+
+import numpy as np
+from hdrh.histogram import HdrHistogram
+from hdrh.log import HistogramLogReader
+from scipy import stats
+
+from scripts.built import add_binary_option
+
+
+class Compared:
+    def __init__(self):
+        self.count, self.wrong = 0, []
+
+    def close(self, what, said, exact, relative=0.006, absolute=0.0):
+        self.count += 1
+        if said is None or exact is None:
+            if said != exact:
+                self.wrong.append(f"{what}: said {said}, exactly {exact}")
+        elif abs(said - exact) > abs(exact) * relative + absolute:
+            self.wrong.append(f"{what}: said {said}, exactly {exact}")
+
+    def same(self, what, said, exact):
+        self.count += 1
+        if said != exact:
+            self.wrong.append(f"{what}: said {said!r}, exactly {exact!r}")
+
+
+class Tables(HTMLParser):
+    """The tables of a page, by the label of the region that each is in: a list of rows, the head first."""
+
+    def __init__(self):
+        super().__init__()
+        self.tables, self.label, self.cell = {}, None, None
+
+    def handle_starttag(self, tag, attributes):
+        attributes = dict(attributes)
+        if attributes.get("role") == "region":
+            self.label = attributes["aria-label"]
+            self.tables[self.label] = []
+        elif tag == "tr" and self.label:
+            self.tables[self.label].append([])
+        elif tag in ("td", "th") and self.label:
+            self.cell = ""
+
+    def handle_data(self, data):
+        if self.cell is not None:
+            self.cell += data
+
+    def handle_endtag(self, tag):
+        if tag in ("td", "th") and self.cell is not None:
+            self.tables[self.label][-1].append(self.cell)
+            self.cell = None
+        elif tag == "table":
+            self.label = None
+
+
+def number(text):
+    text = text.strip().strip("~$").replace(",", "")
+    if not text:
+        return None
+    factor = {"k": 1e3, "M": 1e6, "G": 1e9}.get(text[-1], 1.0)
+    return float(text[:-1]) * factor if factor != 1.0 else float(text)
+
+
+def results(directory):
+    """The results of a sweep, lowest rate first."""
+    files = [file for file in Path(directory).glob("*.json") if re.fullmatch(r"[0-9.]+", file.stem)]
+    return {float(file.stem): json.loads(file.read_text()) for file in sorted(files, key=lambda file: float(file.stem))}
+
+
+def usd_a_month(result):
+    return sum(result["bill"]["parts"].values()) if result.get("bill") else sum_of_cost(result)
+
+
+def sum_of_cost(result):
+    cost = result["cost"]
+    names = ("requests_usd_per_month", "storage_usd_per_month", "retention_usd_per_month", "machines_usd_per_month")
+    return sum(cost[name] or 0 for name in names)
+
+
+def floor_ms(document: dict, percentile: float) -> float | None:
+    """That share of the time between two data files, and the store's round trips."""
+    run, result = document["run"], document["result"]
+    producer, trips_us = result["producer"], result.get("round_trips_us")
+    if trips_us is None:
+        return None
+    if run["autocommit_duration_ms"] == "auto":
+        return trips_us / 2e3
+    if run["arrival"] == "burst" or producer["committed"] < 10 * producer["files"]:
+        return None
+    between_ms = 1e3 * producer["sending_seconds"] * run["producers"] / max(producer["files"] - run["producers"], 1)
+    return percentile / 100 * min(between_ms, run["autocommit_duration_ms"]) + trips_us / 2e3
+
+
+def end_ms(document, percentile, end):
+    """The `low` or the `high` end of a percentile's confidence interval."""
+    intervals = document["result"].get("confidence_intervals", [])
+    us = next((one[f"{end}_us"] for one in intervals if one["percentile"] == percentile and one["low_us"]), None)
+    return us and us / 1e3
+
+
+def latencies(directory, rate):
+    reader = HistogramLogReader(str(Path(directory) / f"{rate:.15g}.hlog"), HdrHistogram(1, 2**40, 3))
+    whole = HdrHistogram(1, 2**40, 3)
+    while (interval := reader.get_next_interval_histogram()) is not None:
+        if interval.get_tag() == "e2e":
+            whole.add(interval)
+    return whole
+
+
+def report(compared, binary, directory):
+    with tempfile.TemporaryDirectory() as place:
+        file = Path(place) / "report.html"
+        subprocess.run([binary, "report", directory, "--output", file], check=True, stdout=subprocess.DEVNULL)
+        page = Tables()
+        page.feed(file.read_text())
+    tables, found = page.tables, results(directory)
+
+    def rows(name):
+        head, *rest = tables[name]
+        compared.same(f"{name}: rates", [number(row[0]) for row in rest], list(found))
+        return [(found[number(row[0])]["result"], dict(zip(head, row))) for row in rest]
+
+    for result, row in rows("Rates"):
+        latency = result["consumer"]["latency"]
+        compared.same("verdict", row["verdict"].split(" (")[0], result["verdict"]["outcome"])
+        compared.close("achieved", number(row["achieved/s"]), result["producer"]["achieved_rate"], 0, 0.051)
+        for name in ("p50", "p99", "max"):
+            compared.close(name, number(row[f"{name} ms"]), latency[f"{name}_us"] / 1e3, 0, 0.051)
+        compared.close("cost", number(row["$ a month"]), usd_a_month(result), 0, 0.0051)
+    for result, row in rows("Messages"):
+        for name, exact in (("planned", result["producer"]["planned"]), ("committed", result["producer"]["committed"]),
+                            ("received", result["consumer"]["received"])):
+            compared.same(name, number(row[name]), exact)
+    for result, row in rows("Requests"):
+        counts = {}
+        for role in ("producer", "consumer"):
+            for request in result[role]["requests"]:
+                for name, count in ((request["purpose"], request["attempts"]), ("failed", request["failed"]), ("throttled", request["throttled"])):
+                    counts[name] = counts.get(name, 0) + count
+        for name, purpose in (("data PUT", "data_put"), ("commit PUT", "commit_put"), ("log GET", "commit_get_hit"),
+                              ("log GET in vain", "commit_get_miss"), ("data GET", "data_get"), ("LIST", "list"),
+                              ("hedged GET", "hedged_get"), ("hedged PUT", "hedged_put"), ("failed", "failed"), ("throttled", "throttled")):
+            compared.same(f"{name} requests", number(row[name]), counts.get(purpose, 0))
+    head, *bills = tables.get("Bill, $ a month", [[]])
+    for row in (dict(zip(head, row)) for row in bills):
+        bill = found[number(row["rate/s"])]["result"]["bill"]
+        compared.close("minimum cost", number(row["minimum cost"]), sum(bill["floor"].values()), 0, 0.0051)
+        for part, usd in bill["parts"].items():
+            compared.close(part, number(row.get(part.replace("_", " "), "0")), usd, 0, 0.0051)
+    for result, row in rows("Stages, mean ms"):
+        for stage in result["consumer"]["stages"]:
+            compared.close(stage["stage"], number(row[stage["stage"].replace("_", " ")]), stage["mean_us"] / 1e3, absolute=0.001)
+
+    whole = {rate: latencies(directory, rate) for rate, one in found.items() if one["result"]["verdict"]["outcome"] != "collapsed"}
+    head, *rest = tables["Values: Latency against rate, ms"] if len(found) > 1 else [[]]
+    for row in rest:
+        for name, said in zip(head[1:], row[1:]):
+            if name.startswith("floor"):
+                compared.close(f"{row[0]}/s {name}", number(said), floor_ms(found[number(row[0])], float(name.split("p")[1])))
+                continue
+            if name.endswith((" low", " high")):
+                compared.close(f"{row[0]}/s {name}", number(said), end_ms(found[number(row[0])], float(name.split()[0][1:]), name.split()[1]))
+                continue
+            histogram = whole.get(number(row[0]))
+            percentile = float(name[1:])
+            is_known = histogram and histogram.get_total_count() * (1 - percentile / 100) >= 10 - 1e-6
+            exact = histogram.get_value_at_percentile(percentile) / 1e3 if is_known else None
+            compared.close(f"{row[0]}/s {name}", number(said), exact)
+    head, *rest = tables["Values: Latency by percentile, ms"]
+    for row in rest:
+        for name, said in zip(head[1:], row[1:]):
+            if name == "floor":
+                compared.close(f"floor at {row[0]}", number(said), floor_ms(found[min(found)], float(row[0].rstrip("%"))))
+            elif name.endswith((" low", " high")):
+                compared.close(f"{name} at {row[0]}", number(said), end_ms(found[min(found)], float(row[0].rstrip("%")), name.split()[1]))
+            elif number(said) is not None:
+                exact = whole[float(name.removesuffix("/s"))].get_value_at_percentile(float(row[0].rstrip("%"))) / 1e3
+                compared.close(f"{name} at {row[0]}", number(said), exact)
+    for row in tables.get("Values: Cost against rate, $ a month", [])[1:]:
+        result = found[number(row[0])]["result"]
+        compared.close(f"{row[0]}/s cost", number(row[1]), usd_a_month(result) if result["verdict"]["outcome"] == "sustained" else None)
+    for rate in found:
+        intervals = list(csv.DictReader((Path(directory) / f"{rate:.15g}.intervals.csv").open()))
+        head, *rest = tables[f"Values: Latency, ms, at {rate:.15g}/s"]
+        # The highest of the intervals that end within each place.
+        ends, before = [float(row[0]) for row in rest], 0.0
+        for end, row in zip(ends, rest):
+            within = [one for one in intervals if before + 1e-6 < float(one["time_from_start"]) <= end + 1e-6]
+            for name in ("p50", "p99", "max"):
+                values = [float(one[name]) * 1e3 for one in within if one[name]]
+                compared.close(f"{rate}/s {name} at {end} s", number(row[head.index(name)]), max(values, default=None), absolute=0.001)
+            before = end
+
+
+def runs_of(directory):
+    """The runs that a directory stands for."""
+    numbered = sorted((one for one in Path(directory).iterdir() if one.is_dir() and results(one)), key=lambda one: one.name)
+    return [results(one) for one in numbered] or [results(directory)]
+
+
+def compare(compared, binary, before, after):
+    done = subprocess.run([binary, "compare", before, after, "--force"], check=True, stdout=subprocess.PIPE, text=True)
+    lines = [re.split(r" {2,}", line.strip()) for line in done.stdout.splitlines()]
+    start = next(index for index, line in enumerate(lines) if line[0] == "rate/s")
+    rows = [line for line in lines[start + 1:] if len(line) == 7]
+    sets, p_values, findings = [runs_of(before), runs_of(after)], [], []
+    figures = {
+        "p50": lambda result: result["consumer"]["latency"]["p50_us"] / 1e3,
+        "p99": lambda result: result["consumer"]["latency"]["p99_us"] / 1e3,
+        "achieved": lambda result: result["producer"]["achieved_rate"],
+        "cost": usd_a_month,
+    }
+    for rate, figure, said_before, said_after, change, interval, finding in rows:
+        logs = [np.log([figures[figure](run[float(rate)]["result"]) for run in runs]) for runs in sets]
+        # Values are exact to 0.1 %, and vary by that at least.
+        variances = [max(one.var(ddof=1), 0.001**2 / 12) / len(one) for one in logs]
+        error = math.sqrt(sum(variances))
+        degrees = sum(variances) ** 2 / sum(one**2 / (len(log) - 1) for one, log in zip(variances, logs))
+        difference = logs[1].mean() - logs[0].mean()
+        for said, log in ((said_before, logs[0]), (said_after, logs[1])):
+            compared.close(f"{rate} {figure}", number(said.removesuffix(" ms").removesuffix(" s")), math.exp(log.mean()), 0, 0.051)
+        compared.close(f"{rate} {figure} change", float(change.split()[0]), 100 * (math.exp(difference) - 1), 0, 0.051)
+        reach = stats.t.ppf(0.975, degrees) * error
+        for said, end in zip(re.findall(r"[-+][0-9.]+", interval), (difference - reach, difference + reach)):
+            compared.close(f"{rate} {figure} interval", float(said), 100 * (math.exp(end) - 1), 0, 0.051)
+        p_values.append(min(1.0, 2 * stats.t.sf((abs(difference) - math.log(1.01)) / error, degrees)))
+        findings.append((f"{rate} {figure}", finding, (difference > 0) == (figure == "achieved")))
+    highest = 0.0
+    for rank, index in enumerate(np.argsort(p_values)):
+        highest = max(highest, p_values[index] * (len(p_values) - rank))
+        what, finding, is_better = findings[index]
+        exact = ("better" if is_better else "worse") if highest < 0.05 else "indistinguishable"
+        if finding != "can't tell":
+            compared.same(what, finding, exact)
+
+
+def capacity(compared, _, directory, rate):
+    path = list(csv.DictReader((Path(directory) / "search.csv").open()))
+    found = results(directory)
+    longest = max(float(row["seconds"]) for row in path)
+    met, missed = set(), set()
+    for one in {float(row["rate"]) for row in path}:
+        rows = [row for row in path if float(row["rate"]) == one]
+        result = found[one]["result"]
+        compared.same(f"{one} verdict", rows[-1]["verdict"].split(" (")[0], result["verdict"]["outcome"])
+        compared.close(f"{one} p99", float(rows[-1]["p99_seconds"]), result["consumer"]["latency"]["p99_us"] / 1e6, 1e-9)
+        compared.close(f"{one} cost", float(rows[-1]["usd_per_month"]), sum_of_cost(result), 1e-9)
+        long = [row for row in rows if float(row["seconds"]) == longest]
+        is_met = not long[-1]["unmet"] if long else any(not row["unmet"] for row in rows)
+        (met if is_met else missed).add(one)
+    compared.same("capacity", float(rate), max(one for one in met if one < min(missed, default=math.inf)))
+
+
+def tune(compared, _, directory, interval_ms, limit_ms):
+    settings = {run["run"]["autocommit_duration_ms"]: run["result"] for one in runs_of(directory) for run in one.values()}
+    met = {interval: usd_a_month(result) for interval, result in settings.items()
+           if result["verdict"]["outcome"] == "sustained" and result["consumer"]["latency"]["p99_us"] < float(limit_ms) * 1e3}
+    compared.same("commit interval", int(interval_ms), min(met, key=met.get))
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("command", choices=["report", "compare", "capacity", "tune"])
+    parser.add_argument("arguments", nargs="+", metavar="DIR")
+    add_binary_option(parser)
+    arguments = parser.parse_args()
+    compared = Compared()
+    globals()[arguments.command](compared, arguments.binary, *arguments.arguments)
+    print(f"{arguments.command}: {compared.count} figures compared, {len(compared.wrong)} disagree", *compared.wrong[:20], sep="\n")
+    sys.exit(bool(compared.wrong))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,193 @@
+#!/usr/bin/env bash
+# The checks that take too long for every change. All of them together take hours.
+#
+# usage: scripts/soak/run.sh [STEP...]     runs all steps, or only these
+#
+# S3MQ_SEED is the first seed; without it, each run draws new cases. S3MQ_OLDER_BINARY is the s3mq
+# from which an upgrade is tried; without it, the last release is built.
+set -euo pipefail
+
+LAST_RELEASE=dba122c7
+
+all_steps() {
+  step cargo-test      # plain `cargo test`, which compiles the dependencies again
+  step properties      # the property tests, with new cases
+  step simulation      # the simulations, with 3,000 new seeds
+  step test-ignored    # the ignored tests, with those that CI skips
+  step test-long       # the tests that take minutes each
+  step test-examples   # the tests of the layers and of the example of time zones
+  step seaweedfs       # a bench on SeaweedFS, whose figures are recomputed
+  step ceph            # the main uses on Ceph
+  step versitygw       # the main uses on versitygw; needs Go
+  step chaos           # 20 rounds of each kind
+  step timezones       # the example of time zones, against Python and through kills
+  step cluster         # an hour on four nodes of MinIO
+  step upgrade         # consumers of the last release and of this build share subscriptions
+  step capacity        # `capacity` finds a known limit
+  step compare         # `compare` finds the differences that there are, and no others
+  step code-cost       # a message takes no more instructions than are stored
+  step python          # Python services through 50 kills, and the example of a shop
+  step rustdoc         # the library's documentation, with warnings denied
+  step semver          # a program for the last release still compiles
+  step image           # the main commands in the contents of the container image; needs root or sudo
+  step kafka           # Kafka's unit tests, and brokers that fail, are far away or have rules
+  step install         # s3mq installs from its packages and from git
+  step packages        # each package builds on its own
+}
+
+step_cargo-test() {
+  cargo test
+}
+
+step_properties() {
+  PROPTEST_RNG_SEED=$S3MQ_SEED cargo test-quick --lib
+}
+
+step_simulation() {
+  S3MQ_SIMULATION_SEEDS=$S3MQ_SEED..$((S3MQ_SEED + 3000)) cargo test-quick --no-fail-fast --tests seeds_
+}
+
+step_test-ignored() {
+  # The slow simulations take at most this many seeds.
+  S3MQ_SIMULATION_SEEDS=0..200 scripts/checks/test-ignored.sh target/venv
+}
+
+step_test-long() {
+  use_python
+  cargo test-quick --test system a_round_that_is_cut_off_after_any_request -- --ignored
+  cargo test-quick -p s3mq --lib -- --ignored --nocapture five_hundred_workers the_rates_of_error
+}
+
+step_test-examples() {
+  cargo test-quick -p s3mq-layers -p timezones -- --include-ignored
+}
+
+step_seaweedfs() {
+  use_python
+  build_release
+  scripts/servers/with-store.sh seaweedfs "$s3mq" bench --s3-backend minio \
+    --range-start 1000 --range-end 3000 --range-step 1000 --duration 5s \
+    --quiet --raw-output --output-dir "$work/results"
+  python scripts/oracle.py "$work/results"
+}
+
+step_ceph() {
+  scripts/setup/packages.sh ceph-mon ceph-osd radosgw
+  build_release
+  scripts/servers/with-store.sh ceph scripts/trials/try-store.sh "$s3mq"
+}
+
+step_versitygw() {
+  build_release
+  scripts/servers/with-store.sh versitygw scripts/trials/try-store.sh "$s3mq"
+}
+
+step_chaos() {
+  use_python
+  build_release
+  local chaos=(python -m scripts.chaos.chaos --binary "$s3mq" --seed "$S3MQ_SEED" --rounds 20 --store both)
+  "${chaos[@]}"
+  "${chaos[@]}" --together
+  "${chaos[@]}" --subscriptions
+}
+
+step_timezones() {
+  use_python
+  build_release -p timezones
+  local timezones=$binaries/release/timezones
+  python -m scripts.soak.timezones_year --binary "$timezones"
+  python -m scripts.soak.timezones_chaos --binary "$timezones" --seed "$S3MQ_SEED" --rounds 5
+}
+
+step_cluster() {
+  scripts/setup/packages.sh iproute2
+  build_release
+  scripts/with-minio.sh --nodes 4 python3 -m scripts.soak.cluster_soak --binary "$s3mq"
+}
+
+step_upgrade() {
+  build_release
+  if [ -z "$S3MQ_OLDER_BINARY" ]; then
+    cargo install --locked --git "file://$PWD" --rev $LAST_RELEASE --root target/older s3mq
+    S3MQ_OLDER_BINARY=target/older/bin/s3mq
+  fi
+  python3 -m scripts.soak.upgrade_soak --binary "$s3mq" --seed "$S3MQ_SEED" "$S3MQ_OLDER_BINARY"
+}
+
+step_capacity() {
+  use_python
+  build_release
+  python -m scripts.soak.capacity_check --binary "$s3mq"
+}
+
+step_compare() {
+  use_python
+  build_release
+  python -m scripts.soak.compare_check --binary "$s3mq"
+}
+
+step_code-cost() {
+  scripts/setup/packages.sh valgrind
+  build_release -p s3mq -p s3mq-calls
+  python3 -m benches.figures --binary "$s3mq" code-cost --dry
+}
+
+step_python() {
+  scripts/setup/packages.sh libssl-dev
+  scripts/release/wheel.sh "$work"
+  S3MQ_KILLS=50 scripts/checks/test-python.sh "$work"/*.whl -k 'killed or shop'
+  S3MQ_SHOP_ROUNDS=5 S3MQ_SHOP_STORE=minio scripts/checks/test-python.sh "$work"/*.whl -k shop
+}
+
+step_rustdoc() {
+  RUSTDOCFLAGS="-D warnings" cargo doc --release --no-deps
+}
+
+step_semver() {
+  scripts/release/semver.sh $LAST_RELEASE
+}
+
+step_image() {
+  scripts/setup/packages.sh libssl-dev zlib1g-dev maven
+  scripts/release/static.sh
+  scripts/with-kafka.sh scripts/release/try-image.sh target/static/s3mq
+}
+
+step_kafka() {
+  scripts/setup/packages.sh libssl-dev maven
+  cargo test-quick --features kafka --lib kafka::
+  build_release --features kafka
+  local soak=(python3 -m scripts.soak.kafka_soak --binary "$s3mq")
+  scripts/with-kafka.sh --brokers 3 "${soak[@]}" killed frozen
+  scripts/with-kafka.sh "${soak[@]}" distant quota strict
+}
+
+step_install() {
+  scripts/release/try-install.sh
+}
+
+step_packages() {
+  # A package doesn't have the workspace's profile.
+  CARGO_PROFILE_DEV_DEBUG=false scripts/release/package.sh
+}
+
+build_release() {
+  scripts/setup/build-into.sh "$binaries" cargo build --release "$@"
+}
+
+export S3MQ_SEED=${S3MQ_SEED:-$(date +%s)}
+if ! [[ $S3MQ_SEED =~ ^(0|[1-9][0-9]*)$ ]]; then
+  echo "error: S3MQ_SEED is '$S3MQ_SEED'; give a whole number" >&2
+  exit 2
+fi
+if [ $# = 0 ] || [[ $1 != -* ]]; then
+  echo "To repeat this run, set S3MQ_SEED=$S3MQ_SEED."
+fi
+export S3MQ_OLDER_BINARY=${S3MQ_OLDER_BINARY:+$(realpath "$S3MQ_OLDER_BINARY")}
+
+SELF=$(realpath "$0")
+cd "$(dirname "$SELF")/../.."
+binaries=$PWD/target/soak
+s3mq=$binaries/release/s3mq
+source scripts/steps.sh
+run_steps "$@"

@@ -1,0 +1,103 @@
+# shellcheck shell=bash
+# Runs the steps of .ci/run and of the soak. Each of those scripts has its own path in SELF, sources
+# this file in the checkout's root, and calls `run_steps "$@"`. It defines a function `step_NAME`
+# for each step, and a function `all_steps` with these lines:
+#
+#   step NAME     runs a step
+#   start NAME    starts a step in the background, at a low priority
+#   await         waits for the step that was started
+#
+# Each step gets a process of its own, a new MinIO, and the empty directory $work. All steps of a
+# run share the directory $shared. A step builds and installs what it needs, so it can run alone.
+# A step that fails doesn't stop the others.
+
+# If this were set, every Python process would compile its imports again.
+unset PYTHONDONTWRITEBYTECODE
+
+# Makes `python` the Python of target/venv, with the usual packages and the given ones.
+use_python() {
+  S3MQ_TEST_PYTHON=$(scripts/setup/python-env.sh target/venv "$@")
+  export S3MQ_TEST_PYTHON
+  PATH=$(dirname "$S3MQ_TEST_PYTHON"):$PATH
+}
+
+run_steps() {
+  case ${1:-} in
+    --list) list_steps ;;
+    --one-step) run_one_step "$2" "$3" ;;
+    *) run_chosen_steps "$@" ;;
+  esac
+}
+
+list_steps() (
+  step() { echo "$1"; }
+  start() { echo "$1"; }
+  await() { :; }
+  all_steps
+)
+
+run_one_step() {
+  shared=$2
+  work=$(mktemp -d)
+  trap 'rm -rf "$work"' EXIT
+  "step_$1"
+}
+
+run_chosen_steps() {
+  local name
+  for name; do
+    if ! declare -F "step_$name" > /dev/null; then
+      echo "error: there is no step '$name'; name none, or some of these: $(list_steps | xargs)" >&2
+      exit 2
+    fi
+  done
+
+  shared=$(mktemp -d)
+  started_pid=
+  trap clean_up EXIT
+  trap 'exit 130' INT TERM
+  # Installed here, since two steps at once would get in each other's way.
+  scripts/setup/program.sh minio > /dev/null
+
+  if [ $# = 0 ]; then
+    all_steps
+  fi
+  for name; do
+    step "$name"
+  done
+
+  printf '\n== done (%s s)\n' "$SECONDS"
+  cat "$shared/results"
+  if grep -q FAILED "$shared/results"; then
+    exit 1
+  fi
+}
+
+clean_up() {
+  if [ -n "$started_pid" ]; then
+    kill -- "-$started_pid" 2> /dev/null || true
+  fi
+  rm -rf "$shared" || true
+}
+
+# Runs a step, behind the command that any further arguments give.
+step() {
+  local began=$SECONDS result=ok
+  printf '\n== %s (%s s)\n' "$1" "$SECONDS"
+  "${@:2}" scripts/with-minio.sh "$SELF" --one-step "$1" "$shared" || result=FAILED
+  printf '%-16s %5s s  %s\n' "$1" $((SECONDS - began)) $result >> "$shared/results"
+}
+
+start() {
+  # In a process group of its own, which `clean_up` can end.
+  set -m
+  step "$1" nice -n 19 > "$shared/started.log" 2>&1 < /dev/null &
+  started_pid=$!
+  set +m
+}
+
+await() {
+  wait "$started_pid"
+  started_pid=
+  cat "$shared/started.log"
+}
