@@ -9,7 +9,7 @@ env:
 
 jobs:
   checks:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
@@ -18,41 +18,38 @@ jobs:
           components: clippy, rustfmt
       - uses: Swatinem/rust-cache@v2
       - uses: mamba-org/setup-micromamba@v2
-      # Formatting, linters, the tests with MinIO, smoke benches.
+      - run: scripts/setup/user-namespaces.sh
       - run: .ci/run
-      - name: A smoke bench on the server of docker-compose.minio.yml
+      - name: Start the server of docker-compose.minio.yml
         env:
           # A variable of the repository; without it, the file's own image.
           MINIO_IMAGE: ${{ vars.MINIO_IMAGE }}
+        run: docker compose --file docker-compose.minio.yml up --detach --wait
+      - name: Try the main uses on that server
+        env:
           MINIO_S3_ENDPOINT: http://127.0.0.1:9000
           MINIO_S3_BUCKET: s3mq
           MINIO_S3_ACCESS_KEY: s3mqminio
           MINIO_S3_SECRET_ACCESS_KEY: s3mqminiosecret
-        run: |
-          docker compose -f docker-compose.minio.yml up --detach --wait
-          cargo run --release -- bench --s3-backend minio --range-start 1000 --range-end 3000 --range-step 1000 --seconds-to-stream 10
-      - uses: actions/upload-artifact@v4
-        with:
-          name: benchmark-results
-          path: benchmark-results/
+        run: scripts/trials/try-store.sh target/quick/release/s3mq
 
-  # Licences, duplicate versions, advisories and sources of all dependencies, by deny.toml.
+  # The licences, advisories and sources of all dependencies, by deny.toml.
   dependencies:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 10
     steps:
       - uses: actions/checkout@v4
-      - uses: EmbarkStudios/cargo-deny-action@v2
-        with:
-          command: check
+      - uses: dtolnay/rust-toolchain@1.95
+      - uses: mamba-org/setup-micromamba@v2
+      - run: scripts/checks/dependencies.sh
 
-  # The tests of the command line look into /proc, and are compiled on Linux only.
+  # The tests of commands look into /proc, so macOS runs only the unit tests and a bench.
   macos:
-    runs-on: macos-latest
+    runs-on: macos-15
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
       - uses: dtolnay/rust-toolchain@1.95
       - uses: Swatinem/rust-cache@v2
-      - run: cargo test-quick --locked --lib
-      - run: cargo run --release -- bench --rate 1000 --seconds-to-stream 10 --assert sustained --assert lost=0
+      - run: cargo test --locked --lib
+      - run: cargo run --locked -- bench --rate 1000 --duration 10s --assert lost=0

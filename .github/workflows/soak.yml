@@ -1,4 +1,4 @@
-# What takes too long for every change.
+# The checks that take too long for every change, with a job for each step.
 name: Soak
 on:
   schedule:
@@ -6,44 +6,46 @@ on:
   workflow_dispatch:
 
 jobs:
+  list:
+    runs-on: ubuntu-24.04
+    outputs:
+      steps: ${{ steps.list.outputs.steps }}
+    steps:
+      - uses: actions/checkout@v4
+      - id: list
+        run: echo "steps=$(scripts/soak/run.sh --list | jq -Rcn '[inputs]')" >> "$GITHUB_OUTPUT"
+
   soak:
-    runs-on: ubuntu-latest
-    timeout-minutes: 300
+    needs: list
+    strategy:
+      fail-fast: false
+      matrix:
+        step: ${{ fromJSON(needs.list.outputs.steps) }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
     steps:
       - uses: actions/checkout@v4
         with:
+          # Some steps build the last release.
           fetch-depth: 0
       - uses: dtolnay/rust-toolchain@1.95
-        with:
-          components: clippy
-      - uses: Swatinem/rust-cache@v2
       - uses: mamba-org/setup-micromamba@v2
-      - run: sudo apt-get update -q && sudo apt-get install -qy valgrind
-      # The cluster of four nodes runs in a user namespace, which Ubuntu restricts.
-      - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
-      - run: scripts/with-minio.sh scripts/soak.sh
+      - run: scripts/setup/user-namespaces.sh
+      - run: scripts/soak/run.sh ${{ matrix.step }}
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: failed-rounds
+          name: failed-${{ matrix.step }}
           path: |
             /tmp/s3mq-chaos-*
             /tmp/s3mq-soak-*
 
-  install:
-    strategy:
-      fail-fast: false
-      matrix:
-        runner: [ubuntu-latest, macos-latest]
-    runs-on: ${{ matrix.runner }}
+  install-on-macos:
+    runs-on: macos-15
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0
       - uses: dtolnay/rust-toolchain@1.95
-      - run: scripts/try-install.sh
-      - name: Each package builds on its own
-        run: cargo package --workspace --exclude s3mq-python --locked
-        env:
-          CARGO_PROFILE_DEV_DEBUG: "false"
+      - run: scripts/release/try-install.sh

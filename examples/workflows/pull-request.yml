@@ -13,31 +13,28 @@ env:
 jobs:
   messages:
     runs-on: ubuntu-latest
-    timeout-minutes: 30
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
         with: { path: after }
       - uses: actions/checkout@v4
         with: { path: before, ref: "${{ github.base_ref }}" }
-      - name: Get s3mq
-        run: |
-          release=https://github.com/OWNER/s3mq/releases/download/v0.1.0
-          name=s3mq-v0.1.0-linux-x86_64
-          curl --fail --location --remote-name-all "$release/$name.tar.gz" "$release/$name.tar.gz.sha256"
-          sha256sum --check "$name.tar.gz.sha256"
-          tar --extract --file "$name.tar.gz" --strip-components 1 "$name/s3mq"
+      - uses: dtolnay/rust-toolchain@1.95
+      # Put the address of s3mq's repository here. With `--rev COMMIT`, every run gets the same version.
+      - name: Install s3mq
+        run: cargo install --git https://github.com/OWNER/s3mq --locked s3mq
       - name: Five runs on each store
         run: |
           for run in 1 2 3 4 5; do
             for side in before after; do
               docker compose --file "$side/docker-compose.yml" up --detach --wait
-              ./s3mq bench --rate 10k --seconds-to-stream 20 --autocommit-duration-ms 100 --output-dir "results/$side/$run" \
-                --assert sustained --assert lost=0 --assert 'p99<1s'
+              s3mq bench --s3-backend minio --rate 10k --duration 60s --commit-interval 100ms \
+                --output-dir "results/$side/$run" --assert sustained --assert lost=0 --assert 'p99<1s'
               docker compose --file "$side/docker-compose.yml" down --volumes
             done
           done
       - name: Compare them
         run: |
-          ./s3mq report --markdown results/after/5 >> "$GITHUB_STEP_SUMMARY"
-          { echo '```'; ./s3mq compare results/before results/after; echo '```'; } >> "$GITHUB_STEP_SUMMARY"
-          ./s3mq compare results/before results/after --fail-on 'p99>10%'
+          s3mq report --markdown results/after/5 >> "$GITHUB_STEP_SUMMARY"
+          { echo '```'; s3mq compare results/before results/after; echo '```'; } >> "$GITHUB_STEP_SUMMARY"
+          s3mq compare results/before results/after --fail-on 'p99>10%'
